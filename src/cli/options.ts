@@ -39,7 +39,8 @@ const LEVELS = "ONE, TWO, THREE, QUORUM, ALL, LOCAL_ONE, LOCAL_QUORUM, EACH_QUOR
 export const READ_LEVEL = () => new Option("--consistency <level>", `how many replicas must answer: ${LEVELS}`);
 export const WRITE_LEVEL = () => new Option("--consistency <level>", `how many replicas must answer: ANY, ${LEVELS}`);
 
-const TOKEN_FILE = () => new Option("--token-file <file>", "a file with your access token (default: MURMUR_TOKEN)");
+export const TOKEN_FILE = () =>
+  new Option("--token-file <file>", "a file with your access token (default: MURMUR_TOKEN)");
 
 /** Every command that talks to nodes can present a token. */
 export function withTokenOption(command: Command): void {

@@ -11,7 +11,7 @@ import { changeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import { putFirstLayout } from "../../src/server/data-directory.js";
 import { backupsIn } from "../../src/server/storage/backup-folder.js";
-import { runJobs } from "../../src/server/storage/backup-threads.js";
+import { Snapshots } from "../../src/server/storage/backup-threads.js";
 import { writeStore } from "../../src/server/storage/open.js";
 import { configOf } from "../server/http/harness.js";
 import { murmur, temporaryFolder } from "./harness.js";
@@ -165,27 +165,29 @@ test("a thread that cannot start or ends fails its job with the reason, and leav
   ];
   for (const [workerFile, reason] of failures) {
     writeFileSync(target, "half of a copy");
-    const results = await runJobs([{ store: "store.db", files: [], target }], new URL(workerFile));
+    const snapshots = await Snapshots.prepare(["store.db"], new URL(workerFile));
+    await snapshots.open();
+    const results = await snapshots.copy([{ files: [], target }]);
     assert.match(JSON.stringify(results), reason);
     assert.ok(!existsSync(target));
   }
 });
 
-test("no job copies before the snapshots of all are open", async () => {
+test("the snapshots of all stores are opened within `open`, also if there are more than processors", async () => {
   const folder = temporaryFolder();
-  // Each thread marks its snapshot with a file, and reports how many of them it finds in its turn.
-  const worker = `import { readdirSync, writeFileSync } from "node:fs";
+  // Each thread marks its snapshot with a file.
+  const worker = `import { writeFileSync } from "node:fs";
     import { parentPort, workerData } from "node:worker_threads";
-    writeFileSync(workerData.job.target, "");
-    parentPort.postMessage("snapshot-open");
+    parentPort.postMessage("waiting");
     Atomics.wait(workerData.turn, 0, 0);
-    parentPort.postMessage({ rows: readdirSync(workerData.job.store).length });`;
-  const jobs = Array.from({ length: availableParallelism() + 1 }, (_, index) => {
-    return { store: folder, files: [], target: join(folder, `n${index}.db`) };
-  });
-  const results = await runJobs(jobs, new URL(`data:text/javascript,${encodeURIComponent(worker)}`));
-  assert.deepEqual(
-    results,
-    jobs.map(() => ({ rows: jobs.length })),
-  );
+    writeFileSync(workerData.store, "");
+    parentPort.postMessage("waiting");
+    Atomics.wait(workerData.turn, 0, 1);`;
+  const stores = Array.from({ length: availableParallelism() + 1 }, (_, index) => join(folder, `n${index}.db`));
+  const snapshots = await Snapshots.prepare(stores, new URL(`data:text/javascript,${encodeURIComponent(worker)}`));
+  const before = readdirSync(folder).length;
+  await snapshots.open();
+  const after = readdirSync(folder).length;
+  await snapshots.close();
+  assert.deepEqual([before, after], [0, stores.length]);
 });

@@ -1,6 +1,6 @@
 /**
  * `murmur backup`: backs up the nodes of the cluster file that are on this machine, while
- * they run or stopped. It reads their files, and sends no requests.
+ * they run or stopped. It reads their files, and sends requests only to hold transactions (backup-hold.ts).
  */
 
 import { isUtf8 } from "node:buffer";
@@ -8,10 +8,10 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterConfig } from "../../core/config/cluster.js";
-import { type Backup, BackupError, backupsIn, NewBackup } from "../../server/storage/backup-folder.js";
+import { type Backup, BackupError, backupsIn, type HoldRecord, NewBackup } from "../../server/storage/backup-folder.js";
 import { backupFormatOf, missingRowsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
 import type { CopyCounts } from "../../server/storage/backup-rows.js";
-import { type JobResult, runJobs } from "../../server/storage/backup-threads.js";
+import { type JobResult, Snapshots } from "../../server/storage/backup-threads.js";
 import { errorCode } from "../../server/storage/errors.js";
 import { parseDurationMs } from "../../util/text.js";
 import { checkNodeIds } from "../arguments.js";
@@ -20,11 +20,13 @@ import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
 import { missingRowsText, partsAt, restoredMembers } from "./backup-fit.js";
+import { openWithinHold, type StoresHere, sayHoldRisk } from "./backup-hold.js";
 
 export interface BackupOptions {
   readonly config?: string;
   readonly data?: string;
   readonly list?: boolean;
+  readonly together?: boolean;
   readonly timeout?: string;
   readonly json?: boolean;
 }
@@ -38,16 +40,11 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
   if (options.list) return list(dir, ids, options);
   const startedMs = performance.now();
   const { config, nodes } = nodesHere(ids, options);
-  const fresh = await backupInTurn(dir, config.cluster, options.timeout ?? WAIT);
-  const plans = nodes.map((node) => ({ node, ...fresh.plan(node) }));
   const storeOf = (node: string) => join(options.data ?? config.data, node, "store.db");
-  const results = await runJobs(
-    plans.map(({ node, earlier, target }) => ({ store: storeOf(node), files: earlier, target })),
-  );
+  const { fresh, hold, copies } = await copyStores(dir, { config, nodes, stores: nodes.map(storeOf) }, options);
   let isComplete = true;
   const ownParts: Part[] = [];
-  for (const [index, { node, chain, earlier, target }] of plans.entries()) {
-    const result = results[index] as JobResult;
+  for (const { node, chain, earlier, target, result } of copies) {
     if ("error" in result) {
       sayFailure(`${node} was not backed up: ${result.error}`);
       isComplete = false;
@@ -61,7 +58,7 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     say(`other replicas have what ${node} lacks: ${commandLine("repair", [], { config: options.config })} fetches it`);
     isComplete = false;
   }
-  const done = withRemedy(dir, () => fresh.finish(backupFormatOf(ownParts)));
+  const done = withRemedy(dir, () => fresh.finish(backupFormatOf(ownParts), hold));
   // A restore would take the newest part of each node, so those of members on other hosts count too.
   const members = restoredMembers(ownParts);
   const others = members.filter((node) => done.nodes[node] === undefined);
@@ -80,6 +77,7 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
       isComplete = false;
     } else say(`${leftOut}: run this command on its host too`);
   }
+  sayHoldRisk(ownParts, done, options.together === true);
   if (options.json) printJson({ ok: isComplete, ...done, missing });
   else if (Object.keys(done.nodes).length > 0) {
     print(table([HEAD, ...linesOf(done)], NUMBERS));
@@ -97,14 +95,46 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
   return isComplete ? EXIT.ok : EXIT.failure;
 }
 
-/** Begins a backup when no other is written into the folder: the hosts of a cluster may share it. */
-async function backupInTurn(dir: string, cluster: string, timeout: string): Promise<NewBackup> {
+interface CopiedStores {
+  readonly fresh: NewBackup;
+  readonly hold: HoldRecord;
+  readonly copies: readonly (ReturnType<NewBackup["plan"]> & { readonly node: string; readonly result: JobResult })[];
+}
+
+async function copyStores(dir: string, here: StoresHere, options: BackupOptions): Promise<CopiedStores> {
+  const { config, nodes, stores } = here;
+  const { timeout = WAIT, together } = options;
   const timeoutMs = parseDurationMs(timeout);
   if (timeoutMs === undefined)
     throw usage(`--timeout: expected a duration such as 30m, found ${JSON.stringify(timeout)}`);
+  // An open snapshot lets its node's write-ahead log grow. So only hosts that share a hold open theirs before their turn.
+  const early = together ? undefined : await backupInTurn(dir, config.cluster, { timeout, timeoutMs });
+  const snapshots = await Snapshots.prepare(stores);
+  try {
+    const openedMs = Date.now();
+    const hold = await openWithinHold(here, snapshots, options);
+    const fresh = early ?? (await backupInTurn(dir, config.cluster, { timeout, timeoutMs }, openedMs));
+    const plans = nodes.map((node) => ({ node, ...fresh.plan(node) }));
+    const results = await snapshots.copy(plans.map(({ earlier, target }) => ({ files: earlier, target })));
+    return { fresh, hold, copies: plans.map((plan, index) => ({ ...plan, result: results[index] as JobResult })) };
+  } finally {
+    await snapshots.close();
+  }
+}
+
+/**
+ * Begins a backup when no other is written into the folder: the hosts of a cluster may share it. `openedMs` is the time
+ * of snapshots that are open already.
+ */
+async function backupInTurn(
+  dir: string,
+  cluster: string,
+  { timeout, timeoutMs }: { readonly timeout: string; readonly timeoutMs: number },
+  openedMs?: number,
+): Promise<NewBackup> {
   const untilMs = performance.now() + timeoutMs;
   for (let isFirst = true; ; isFirst = false) {
-    const fresh = withRemedy(dir, () => NewBackup.ifFree(dir, cluster, Date.now()));
+    const fresh = withRemedy(dir, () => NewBackup.ifFree(dir, cluster, openedMs ?? Date.now()));
     if (fresh !== undefined) return fresh;
     if (performance.now() >= untilMs) {
       throw new CommandFailure(

@@ -1,9 +1,9 @@
 /**
- * Declares the commands that work on the stores of this machine, and send no requests: `murmur backup`, `buckets`,
+ * Declares the commands that work on the stores of this machine: `murmur backup`, `buckets`,
  * `restore` and `upgrade-store`.
  */
 import type { Command } from "commander";
-import { CONFIG, DATA, declare, JSON_OUT, type OnExit } from "../options.js";
+import { CONFIG, DATA, declare, JSON_OUT, type OnExit, TOKEN_FILE } from "../options.js";
 
 export function addStoreCommands(program: Command, onExit: OnExit): void {
   declare(program, "backup", "back up the nodes on this machine, while they run; later backups store only changes", [
@@ -14,6 +14,8 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
     .argument("[node...]", "ids of nodes (default: those of this machine)")
     .option("--list", "list the backups in the folder, and make none")
     .option("--timeout <duration>", "wait at most this long for other backups into the folder (default: 6h)")
+    .option("--together", "all hosts run this command now: hold transactions until each has opened its snapshots")
+    .addOption(TOKEN_FILE())
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())

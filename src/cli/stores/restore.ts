@@ -21,13 +21,14 @@ import {
 } from "../../server/storage/backup-folder.js";
 import { type MissingRows, missingRowsOf, type Part } from "../../server/storage/backup-parts.js";
 import { type CopyCounts, withBackup } from "../../server/storage/backup-rows.js";
-import { runJobs } from "../../server/storage/backup-threads.js";
+import { restoreAll } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
 import { nodesNamed, sayDamage, withRemedy } from "./backup.js";
 import { missingRowsText, nodesIn, partsAt, restoredMembers } from "./backup-fit.js";
+import { halfTransactionRisk } from "./backup-hold.js";
 import { keepRevocations, type RestoredTokens, sayTokens } from "./restore-tokens.js";
 
 export interface RestoreOptions {
@@ -55,7 +56,13 @@ export async function restore(dir: string, ids: readonly string[], options: Rest
   const chosen = nodes.map((node) => ({ node, backup: chosenBackup(backups, node, nodes, at, dir) }));
   const sources = chosen.map(({ node, backup }) => sourceFor(dir, node, backup, config));
   const parts = partsAt(dir, backups, nodes, at);
-  const missing = checkFit(dir, backups, parts, at, options);
+  // Members that are not restored here may be restored on their own hosts, so their parts count too.
+  const others = coversAllMembers(parts) ? [] : nodesIn(backups).filter((id) => !nodes.includes(id));
+  const all = [...parts, ...partsAt(dir, backups, others, at)];
+  const missing = checkFit(dir, backups, { own: parts, parts: all }, at, options);
+  const risk = halfTransactionRisk(all, backups);
+  const condition = coversAllMembers(parts) ? "" : "if the other nodes are restored too, ";
+  if (risk !== undefined) say(`warning: ${condition}the cluster may have half a transaction: ${risk}`);
   const plans: Plan[] = [];
   try {
     for (const source of sources) {
@@ -71,13 +78,13 @@ export async function restore(dir: string, ids: readonly string[], options: Rest
     if (mounted !== undefined) {
       throw failure(`${mounted.dataDir} is a mount point and cannot be renamed: move the files in it elsewhere first`);
     }
-    const results = await runJobs(plans.map(({ files, store }) => ({ store: undefined, files, target: store.target })));
+    const results = await restoreAll(plans.map(({ files, store }) => ({ files, target: store.target })));
     const copied = results.map((result, index) => {
       if (!("error" in result)) return result;
       throw failure(`${plans[index]?.node} cannot be restored, and nothing was changed: ${result.error}`);
     });
     const tokens = keepRevocations(plans, { config, data: options.data, dir, backups });
-    const exitCode = finish(plans, copied, tokens, missing, options);
+    const exitCode = finish(plans, copied, tokens, { missing, wholeTransactions: risk === undefined }, options);
     sayWhoStaysOff(parts, [...config.nodes.map(({ id }) => id), ...nodesIn(backups)]);
     return exitCode;
   } catch (error) {
@@ -93,19 +100,16 @@ function coversAllMembers(parts: readonly Part[]): boolean {
 }
 
 /**
- * Ends the command if rows may be missing, unless that is forced. Members that are not restored here may be restored on
- * their own hosts, so their parts count too. One node alone only gets a warning: mostly it joins a running cluster,
- * from which it fetches what it lacks.
+ * Ends the command if rows may be missing, unless that is forced. `own` are the parts that are restored here. One node
+ * alone only gets a warning: mostly it joins a running cluster, from which it fetches what it lacks.
  */
 function checkFit(
   dir: string,
   backups: readonly Backup[],
-  own: readonly Part[],
+  { own, parts }: { readonly own: readonly Part[]; readonly parts: readonly Part[] },
   at: string | undefined,
   { force }: RestoreOptions,
 ): MissingRows[] {
-  const others = coversAllMembers(own) ? [] : nodesIn(backups).filter((id) => !own.some(({ node }) => node === id));
-  const parts = [...own, ...partsAt(dir, backups, others, at)];
   const absent = restoredMembers(parts).filter((id) => !parts.some(({ node }) => node === id));
   if (absent.length > 0) {
     const condition = "their records are missing unless they keep their data, or are restored from another folder";
@@ -161,7 +165,7 @@ function finish(
   plans: readonly Plan[],
   results: readonly CopyCounts[],
   tokens: RestoredTokens,
-  missing: readonly MissingRows[],
+  fit: { readonly missing: readonly MissingRows[]; readonly wholeTransactions: boolean },
   options: RestoreOptions,
 ): ExitCode {
   const suffix = `.replaced-${new Date().toISOString().replaceAll(":", "-")}`;
@@ -181,7 +185,7 @@ function finish(
   });
   for (const [index, { node }] of plans.entries()) sayDamage(node, results[index] as CopyCounts);
   const isComplete = nodes.every(({ damaged, gaps }) => damaged + gaps === 0);
-  if (options.json) printJson({ ok: isComplete, nodes, tokens, missing });
+  if (options.json) printJson({ ok: isComplete, nodes, tokens, ...fit });
   else {
     const lines = nodes.map(({ node, time, rows, data }) => [node, time, grouped(rows), data]);
     print(table([["NODE", "BACKUP", "RECORDS", "DATA"], ...lines], [2]));

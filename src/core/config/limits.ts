@@ -98,6 +98,12 @@ const EDGE_LIMITS = {
   ),
   requestDeadlineMs: limit(2 * SECOND_MS, 1, 5 * MINUTE_MS, "the deadline of a request without a timeout"),
   requestDeadlineMsMax: limit(30 * SECOND_MS, 1, 10 * MINUTE_MS, "the longest timeout that a client may choose"),
+  backupHoldMsMax: limit(
+    10 * SECOND_MS,
+    1,
+    10 * MINUTE_MS,
+    "how long transactions wait at most for a backup to open its snapshots",
+  ),
   requestsPendingMax: limit(
     4096,
     1,

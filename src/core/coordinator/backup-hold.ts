@@ -20,7 +20,7 @@
 import type { Cancel, Clock, NodeId } from "../ports.js";
 
 /** How long running attempts get to end. The keys that they still have locked then stay so during the hold. */
-const DRAIN_MS_MAX = 1000;
+export const DRAIN_MS_MAX = 1000;
 
 /** One run of `murmur backup`. */
 export interface Holder {
@@ -42,7 +42,7 @@ export class BackupHold {
 
   constructor(private readonly clock: Pick<Clock, "after">) {}
 
-  /** The number of steps that have passed `beforeStep` in this process. */
+  /** The number of steps that this process has let pass. */
   get stepsSent(): number {
     return this.steps;
   }
@@ -77,6 +77,13 @@ export class BackupHold {
       this.steps++;
       send();
     });
+  }
+
+  /** Like `beforeStep`, for a step that cannot wait here. Returns whether it may go on. */
+  tryStep(): boolean {
+    if (this.phase === "held") return false;
+    this.steps++;
+    return true;
   }
 
   /** Begins the hold for at most `forMs`, or joins it without making it longer. `onHeld` comes when steps have stopped. */

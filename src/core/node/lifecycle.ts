@@ -24,6 +24,7 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     incarnation,
     background.throttle,
     coordinators.agreedCells,
+    coordinators.single.backupHold,
     coordinators.increments,
     background.flushes,
     background.hintDelivery,

@@ -25,6 +25,7 @@ import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
 import type { IndexStatus } from "../repair/index-walk.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
+import type { HoldApi } from "./cluster-hold.js";
 
 /** The table of access tokens that all nodes share: lines as in a tokens file, and the ids of revoked tokens. */
 export interface SharedTokens {
@@ -97,6 +98,7 @@ export interface NodeApi {
   tokens(): SharedTokens;
   readonly pubsub: PubSubApi;
   readonly peers: PeersApi;
+  readonly hold: HoldApi;
   readonly redisPeers: RedisPeersApi;
   describe(): Condition;
   /** Adds a listener for changes of members as this node sees them, its own included. */

@@ -48,6 +48,7 @@ import { Ring } from "../ring/ring.js";
 import { firstTopology, type Progress, type Topology } from "../ring/topology.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
+import { ClusterHold } from "./cluster-hold.js";
 import { drain, RunningRequests } from "./drain.js";
 import { EarlyRequests, type Timed } from "./early-requests.js";
 import { Lifecycle } from "./lifecycle.js";
@@ -124,6 +125,7 @@ export class Node implements NodeApi {
   readonly file: ClusterConfig;
   readonly clusterLog: ClusterLogApi | undefined;
   readonly peers: PeerSurvey;
+  readonly hold: ClusterHold;
   private readonly turn: Turn;
   private readonly world: World;
   private readonly parts: NodeParts;
@@ -174,6 +176,7 @@ export class Node implements NodeApi {
     );
     const { turn, ring, parts } = this;
     this.peers = new PeerSurvey(turn, ring, parts.network, options.answerSurvey);
+    this.hold = new ClusterHold(turn, parts);
     this.clusterLogPart = live && openLog({ turn, ring, live, parts, progress: () => this.progress() }, options);
     this.clusterLog = this.clusterLogPart && apiOf(this.clusterLogPart, turn);
     this.lifecycle = new Lifecycle(parts, this.clusterLogPart);
@@ -563,8 +566,11 @@ export class Node implements NodeApi {
         local.acceptor.accept(request, (answers) => reply({ kind: "agreement-reply", answers }));
         return;
       case "propose":
+        if (!this.hold.admits(from, request)) return reply({ kind: "refused", reason: "not-ready" });
         coordinators.agreedCells.propose(request, reply);
         return;
+      case "hold":
+        return this.hold.onRequest(request, reply);
       case "agreement-records":
         background.agreementJoin.onRequest(from, request, reply);
         return;

@@ -38,6 +38,7 @@ import {
   u64,
   variant,
 } from "./fields.js";
+import { HOLD_MESSAGES } from "./hold-messages.js";
 import { INDEX_MESSAGES } from "./index-messages.js";
 import { LOG_MESSAGES } from "./log-messages.js";
 import { MEMBERSHIP_MESSAGES } from "./membership-messages.js";
@@ -357,6 +358,7 @@ export const MESSAGES = {
   ...CLEAR_MESSAGES,
   ...LOG_MESSAGES,
   ...PUBSUB_MESSAGES,
+  ...HOLD_MESSAGES,
   ...SURVEY_MESSAGES,
   ...FEED_MESSAGES,
   ...RPC_MESSAGES,

@@ -33,13 +33,17 @@ export interface NodeBackup {
   readonly chain: readonly ChainLink[];
 }
 
+/** The hold on transactions within which a backup opened its snapshots. Backups with the same id fit together. */
+export type HoldRecord = { readonly id: string } | { readonly id: null; readonly reason: string };
+
 /** The content of backup.json. */
 export interface Backup {
   /**
    * The format is 2 if the layout or the buckets have changed since the first start. Releases before 0.2.0 would serve
-   * by those of the first start. It is 4 if a store has that format, so that releases before 0.3.0 refuse the backup too.
+   * by those of the first start. It is 4 or 5 if a store has that format, so that the releases that refuse the store refuse
+   * the backup too.
    */
-  readonly format: 1 | 2 | 4;
+  readonly format: 1 | 2 | 4 | 5;
   /**
    * When the backup began, in UTC. This is the name of its folder. All writes that were acknowledged before are in the
    * backup.
@@ -47,6 +51,8 @@ export interface Backup {
   readonly time: string;
   readonly cluster: string;
   readonly nodes: Readonly<Record<string, NodeBackup>>;
+  /** Backups of earlier releases have none. */
+  readonly hold?: HoldRecord | undefined;
 }
 
 const UNFINISHED = "unfinished";
@@ -64,7 +70,7 @@ export function backupsIn(dir: string): Backup[] {
 function readManifest(path: string): Backup {
   try {
     const backup = JSON.parse(readFileSync(path, "utf8")) as Backup;
-    if ([1, 2, 4].includes(backup.format)) return backup;
+    if ([1, 2, 4, 5].includes(backup.format)) return backup;
   } catch (error) {
     throw new BackupError(`${path} cannot be read (${(error as Error).message}): move its folder away`);
   }
@@ -168,9 +174,9 @@ export class NewBackup {
   }
 
   /** Puts the backup in place. A backup without any node is removed. */
-  finish(format: Backup["format"] = 1): Backup {
+  finish(format: Backup["format"] = 1, hold?: HoldRecord): Backup {
     const { dir, folder, time, cluster, nodes } = this;
-    const backup: Backup = { format, time, cluster, nodes };
+    const backup: Backup = { format, time, cluster, nodes, hold };
     if (Object.keys(nodes).length === 0) {
       rmSync(folder, { recursive: true });
     } else {

@@ -9,8 +9,8 @@
 import { readStateRecord, type StateRecord } from "../../core/cluster-log/records.js";
 import { type ClusterState, isLater, positionOf } from "../../core/cluster-log/state.js";
 import { isBarred } from "../../core/membership/shared-settings.js";
-import type { NodeId } from "../../core/ports.js";
-import { requiredAbilitiesIn } from "../../core/replica/required-abilities.js";
+import type { Ability, NodeId } from "../../core/ports.js";
+import { formatFor, requiredAbilitiesIn } from "../../core/replica/required-abilities.js";
 import { type Layout, ownersIn } from "../../core/ring/layout.js";
 import { FIRST_STEP, layoutForReads } from "../../core/ring/topology.js";
 import { storedLayout } from "../data-directory.js";
@@ -25,8 +25,8 @@ export interface Part {
   readonly record: StateRecord | undefined;
   /** The layout by which the node answered reads, or undefined if it had none. */
   readonly layout: Layout | undefined;
-  /** Whether the store has records that earlier releases must not use. */
-  readonly requiresAbilities: boolean;
+  /** The abilities that a release needs to use the store. */
+  readonly abilities: readonly Ability[];
 }
 
 /** The partitions that a node would own after a restore, and whose rows its part may lack. */
@@ -41,14 +41,15 @@ export function readPart(node: NodeId, time: string, files: readonly string[]): 
   return withBackup(files, (storage) => {
     const record = readStateRecord(storage);
     const layout = record === undefined ? storedLayout(storage) : layoutForReads(record.state.topology);
-    const requiresAbilities = requiredAbilitiesIn(storage).length > 0;
-    return { node, time, record, layout: layout === "damaged" ? undefined : layout, requiresAbilities };
+    const abilities = requiredAbilitiesIn(storage);
+    return { node, time, record, layout: layout === "damaged" ? undefined : layout, abilities };
   });
 }
 
 /** The format of a backup with these parts: the lowest one that bars all releases that could not use them. */
 export function backupFormatOf(parts: readonly Part[]): Backup["format"] {
-  if (parts.some(({ requiresAbilities }) => requiresAbilities)) return 4;
+  const formats = parts.flatMap(({ abilities }) => abilities.map(formatFor));
+  if (formats.length > 0) return formats.includes(5) ? 5 : 4;
   return parts.some(({ record }) => (record?.state.topology.step ?? FIRST_STEP) > FIRST_STEP) ? 2 : 1;
 }
 

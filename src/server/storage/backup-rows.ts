@@ -67,22 +67,30 @@ const OF_THIS_STORE = [ownKey("cluster"), ownKey("mint")];
 /** The digest of a row. The node's own records are few, and some have no digest, so their whole values are compared. */
 const DIGEST = `CASE WHEN key < x'0${SPACE.rows}' THEN value ELSE coalesce(substr(value, 1, ${DIGEST_BYTES}), x'') END`;
 
+/** The files that a copy reads and writes. */
+export interface CopyPlan {
+  /** Backup files, the oldest first. */
+  readonly files: readonly string[];
+  /** The new file. */
+  readonly target: string;
+}
+
 /**
- * Writes into the new file `target` what has changed in `store` since the `earlier` files, the oldest first.
- * `onSnapshot` is called when the snapshot of the store is open, and the copying begins when it returns.
+ * Writes into a new file what has changed in `store` since earlier backups. `onSnapshot` is called when the snapshot of
+ * the store is open, and the copying begins when it returns.
  */
-export function copyChanges(
-  store: string,
-  earlier: readonly string[],
-  target: string,
-  onSnapshot?: () => void,
-): CopyCounts {
-  const isFull = earlier.length === 0;
-  return withReaders([store, ...earlier], ([from, ...files]) => {
-    const table = new Table(from as Connection, isFull ? "value" : DIGEST);
+export function copyChanges(store: string, onSnapshot: () => CopyPlan): CopyCounts {
+  return withReaders([store], ([from]) => {
     // Takes a snapshot, because the node may write meanwhile.
-    table.open();
-    onSnapshot?.();
+    new Table(from as Connection).open();
+    return copySnapshot(from as Connection, onSnapshot());
+  });
+}
+
+function copySnapshot(from: Connection, { files: earlier, target }: CopyPlan): CopyCounts {
+  const isFull = earlier.length === 0;
+  return withReaders(earlier, (files) => {
+    const table = new Table(from, isFull ? "value" : DIGEST);
     const known = new Cursor(newest(files.map((file) => rowsIn(new Table(file, DIGEST)))));
     return writeStore(target, "DELETE", (to) => {
       const copy = new CheckedWriter(to);

@@ -7,78 +7,114 @@
 import { rmSync } from "node:fs";
 import { availableParallelism, constants, getPriority, setPriority } from "node:os";
 import { Worker } from "node:worker_threads";
-import type { CopyCounts } from "./backup-rows.js";
-
-export interface Job {
-  /** The store to back up, or undefined if the files are to be restored. */
-  readonly store: string | undefined;
-  /** Backup files, the oldest first. */
-  readonly files: readonly string[];
-  /** The new file. */
-  readonly target: string;
-}
+import type { CopyCounts, CopyPlan } from "./backup-rows.js";
 
 export type JobResult = (CopyCounts & { readonly bytes: number }) | { readonly error: string };
 
-/** What a thread is started with. After it has opened its snapshot, it waits until `turn[0]` is no longer 0. */
+/**
+ * What a thread is started with. Before it opens its snapshot, and again before it copies, it posts `WAITING` and waits
+ * until `turn[0]` rises. By the second time it has been sent its `CopyPlan`. Its only other message is the result.
+ */
 export interface ThreadData {
-  readonly job: Job;
+  /** The store to back up, or undefined if the files are to be restored. */
+  readonly store: string | undefined;
   readonly turn: Int32Array;
 }
 
-/** The message of a thread that has opened its snapshot. Its only other message is the result. */
-export const SNAPSHOT_OPEN = "snapshot-open";
+export const WAITING = "waiting";
 
 const WORKER_FILE = new URL("./backup-worker.js", import.meta.url);
 
-/** Runs all jobs, and returns their results in the same order. Tests give a `workerFile` that fails. */
-export async function runJobs(jobs: readonly Job[], workerFile: URL = WORKER_FILE): Promise<JobResult[]> {
-  // A restore has no snapshot to open, so its thread is started only in its turn.
-  const early = jobs.map((job) => (job.store === undefined ? undefined : startThread(job, workerFile)));
-  await Promise.all(early.map((thread) => thread?.opened));
+/** The threads of one backup. They are started ahead, because transactions wait while `open` runs. */
+export class Snapshots {
+  private constructor(private readonly threads: readonly Thread[]) {}
+
+  /** Tests give a `workerFile` that fails. */
+  static async prepare(stores: readonly string[], workerFile: URL = WORKER_FILE): Promise<Snapshots> {
+    return new Snapshots(await Promise.all(stores.map((store) => startThread(store, workerFile))));
+  }
+
+  /** Resolves when each snapshot is open, or has failed. */
+  async open(): Promise<void> {
+    await Promise.all(this.threads.map((thread) => thread.open()));
+  }
+
+  /** Copies the open snapshots. Plans and results are in the order of the stores. */
+  copy(plans: readonly CopyPlan[]): Promise<JobResult[]> {
+    return runJobs(plans, (plan, index) => (this.threads[index] as Thread).copy(plan));
+  }
+
+  /** Ends the threads that still wait. */
+  async close(): Promise<void> {
+    await Promise.all(this.threads.map((thread) => thread.copy(undefined)));
+  }
+}
+
+/** Writes a store for each plan. A restore has no snapshot to open, so its thread is started only in its turn. */
+export function restoreAll(plans: readonly CopyPlan[]): Promise<JobResult[]> {
+  return runJobs(plans, async (plan) => (await startThread(undefined, WORKER_FILE)).copy(plan));
+}
+
+async function runJobs(
+  plans: readonly CopyPlan[],
+  run: (plan: CopyPlan, index: number) => Promise<JobResult>,
+): Promise<JobResult[]> {
   const results: JobResult[] = [];
-  const left = jobs.entries();
+  const left = plans.entries();
   const runLeft = async () => {
-    for (const [index, job] of left) {
-      const result = await (early[index] ?? startThread(job, workerFile)).copy();
-      if ("error" in result) for (const suffix of ["", "-journal"]) rmSync(job.target + suffix, { force: true });
+    for (const [index, plan] of left) {
+      const result = await run(plan, index);
+      if ("error" in result) for (const suffix of ["", "-journal"]) rmSync(plan.target + suffix, { force: true });
       results[index] = result;
     }
   };
-  await Promise.all(Array.from({ length: Math.min(jobs.length, availableParallelism()) }, runLeft));
+  await Promise.all(Array.from({ length: Math.min(plans.length, availableParallelism()) }, runLeft));
   return results;
 }
 
+/** The values of `ThreadData.turn`. */
+export const TURN = { none: 0, open: 1, copy: 2 } as const;
+
 interface Thread {
-  /** Resolves when the snapshot is open, or the job has failed. */
-  readonly opened: Promise<unknown>;
-  copy(): Promise<JobResult>;
+  open(): Promise<unknown>;
+  /** Without a plan the thread ends with an error. */
+  copy(plan: CopyPlan | undefined): Promise<JobResult>;
 }
 
-function startThread(job: Job, workerFile: URL): Thread {
+/** Resolves when the thread has loaded its code, or has failed. */
+async function startThread(store: string | undefined, workerFile: URL): Promise<Thread> {
   const turn = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   let worker: Worker;
   try {
-    worker = new Worker(workerFile, { workerData: { job, turn } satisfies ThreadData });
+    worker = new Worker(workerFile, { workerData: { store, turn } satisfies ThreadData });
   } catch (error) {
-    const result = threadFailure(`cannot start (${(error as Error).message})`);
-    return { opened: Promise.resolve(), copy: async () => result };
+    const fail = async () => threadFailure(`cannot start (${(error as Error).message})`);
+    return { open: fail, copy: fail };
   }
   const ended = new Promise<JobResult>((resolve) => {
     let result: JobResult | undefined;
-    worker.on("message", (message: JobResult | typeof SNAPSHOT_OPEN) => {
-      if (message !== SNAPSHOT_OPEN) result = message;
+    worker.on("message", (message: JobResult | typeof WAITING) => {
+      if (message !== WAITING) result = message;
     });
     worker.on("error", (error) => {
       result ??= threadFailure(`has failed (${String(error)})`);
     });
     worker.on("exit", (code) => resolve(result ?? threadFailure(`has ended too early, with the code ${code}`)));
   });
+  const nextMessage = () => Promise.race([ended, new Promise((resolve) => worker.once("message", resolve))]);
+  const allow = (next: number) => {
+    Atomics.store(turn, 0, next);
+    Atomics.notify(turn, 0);
+  };
+  await nextMessage();
   return {
-    opened: Promise.race([ended, new Promise((resolve) => worker.once("message", resolve))]),
-    copy() {
-      Atomics.store(turn, 0, 1);
-      Atomics.notify(turn, 0);
+    open() {
+      allow(TURN.open);
+      return nextMessage();
+    },
+    copy(plan) {
+      worker.postMessage(plan);
+      allow(TURN.copy);
       return ended;
     },
   };

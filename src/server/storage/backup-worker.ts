@@ -3,26 +3,46 @@
  */
 import { closeSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
-import { parentPort, workerData } from "node:worker_threads";
+import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import { assert } from "../../util/assert.js";
-import { type CopyCounts, copyChanges, copyState } from "./backup-rows.js";
-import { type JobResult, lowerPriority, SNAPSHOT_OPEN, type ThreadData } from "./backup-threads.js";
+import { type CopyCounts, type CopyPlan, copyChanges, copyState } from "./backup-rows.js";
+import { type JobResult, lowerPriority, type ThreadData, TURN, WAITING } from "./backup-threads.js";
 import { cacheOpenFile } from "./cache-file.js";
 import { errorCode, hasNoRoom, isOutOfRoom } from "./errors.js";
 
 assert(parentPort !== null, "this file runs as a worker thread of a backup");
 const port = parentPort;
-const { job, turn } = workerData as ThreadData;
+const { store, turn } = workerData as ThreadData;
+/** The file that this thread writes, once it has its plan. */
+let target: string | undefined;
 
-function backUp(store: string): CopyCounts {
+function waitWhile(present: number): void {
+  port.postMessage(WAITING);
+  Atomics.wait(turn, 0, present);
+}
+
+function receivePlan(): CopyPlan {
+  const plan = receiveMessageOnPort(port)?.message as CopyPlan | undefined;
+  if (plan === undefined) throw new Error("the backup was given up");
+  target = plan.target;
+  return plan;
+}
+
+function restore(): CopyCounts {
+  const plan = receivePlan();
+  return copyState(plan.files, plan.target);
+}
+
+function backUp(file: string): CopyCounts {
   let descriptor: number | undefined;
   try {
-    return copyChanges(store, job.files, job.target, () => {
-      port.postMessage(SNAPSHOT_OPEN);
-      Atomics.wait(turn, 0, 0);
+    return copyChanges(file, () => {
+      waitWhile(TURN.open);
+      const plan = receivePlan();
       lowerPriority();
-      descriptor = openSync(store, "r");
+      descriptor = openSync(file, "r");
       cacheOpenFile(descriptor);
+      return plan;
     });
   } finally {
     // Closing a file releases all locks that this process has on it, so this must wait for the end of the snapshot.
@@ -31,15 +51,19 @@ function backUp(store: string): CopyCounts {
 }
 
 function run(): JobResult {
-  const { store, files, target } = job;
+  waitWhile(TURN.none);
   try {
-    const copied = store === undefined ? copyState(files, target) : backUp(store);
-    return { ...copied, bytes: statSync(target).size };
+    const copied = store === undefined ? restore() : backUp(store);
+    return { ...copied, bytes: statSync(target as string).size };
   } catch (error) {
     const code = errorCode(error);
     const isFull = hasNoRoom(code) || isOutOfRoom(code);
     const reason = `${(error as Error).message}${code === "" ? "" : ` (${code})`}`;
-    return { error: isFull ? `no space is left for ${dirname(target)}: free some, and run this again` : reason };
+    return {
+      error: isFull
+        ? `no space is left for ${dirname(target ?? (store as string))}: free some, and run this again`
+        : reason,
+    };
   }
 }
 

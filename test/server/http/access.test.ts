@@ -111,6 +111,8 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "post /v1/log-level": ADMINS,
   "post /v1/drain": ADMINS,
   "post /v1/data-loss/accept": ADMINS,
+  "put /v1/backup-hold": ADMINS,
+  "delete /v1/backup-hold": ADMINS,
   "post /v1/layout/add": ADMINS,
   "post /v1/layout/remove": ADMINS,
   "post /v1/layout/replace": ADMINS,

@@ -169,6 +169,10 @@ export class FakeStore implements NodeApi, ReportSource {
   clusterLog: ReportSource["clusterLog"] = () => undefined;
   roomBytes: ReportSource["roomBytes"] = () => undefined;
   readonly peers: NodeApi["peers"] = { members: () => [], ask: () => {} };
+  readonly hold: NodeApi["hold"] = {
+    take: (_name, _isForAll, done) => done({ progress: [], failures: [], held: true, awaited: [] }),
+    release: (_name, _opened, done) => done({ progress: [], failures: [], held: false, awaited: [] }),
+  };
 
   readiness(): ReturnType<ReportSource["readiness"]> {
     return { sees: ["n1"], waitsFor: this.waitsFor };

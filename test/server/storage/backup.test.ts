@@ -65,7 +65,7 @@ class Stored {
   backUp(): CopyCounts & { readonly time: string } {
     const backup = new NewBackup(this.dir, "test", BEGIN_MS + DAY_MS * this.days++);
     const { chain, earlier, target } = backup.plan("n1");
-    const copied = copyChanges(this.store, earlier, target);
+    const copied = copyChanges(this.store, () => ({ files: earlier, target }));
     backup.add("n1", { ...copied, bytes: 0, chain });
     return { ...copied, time: backup.finish().time };
   }
@@ -91,7 +91,10 @@ test("a backup that waits for its turn has the rows of its snapshot, though the 
   const node = connect(stored.store);
   node.pragma("journal_mode = WAL");
   const target = join(folder, "waiting-backup.db");
-  const { written } = copyChanges(stored.store, [], target, () => node.exec("DELETE FROM rows"));
+  const { written } = copyChanges(stored.store, () => {
+    node.exec("DELETE FROM rows");
+    return { files: [], target };
+  });
   assert.deepEqual([written, node.prepare("SELECT key FROM rows").all()], [1, []]);
   node.close();
 });

@@ -60,7 +60,7 @@ test("Windows, which syncs no folder and renames nothing that is open: start, ba
   await close(open());
   const backup = new NewBackup(join(folder, "backups"), "shop", 0);
   const { chain, target } = backup.plan("n1");
-  backup.add("n1", { ...copyChanges(join(dir, "store.db"), [], target), bytes: 0, chain });
+  backup.add("n1", { ...copyChanges(join(dir, "store.db"), () => ({ files: [], target })), bytes: 0, chain });
   const { time } = backup.finish();
   const restored = new RestoredStore(dir);
   copyState([join(folder, "backups", time, "n1.db")], restored.target);

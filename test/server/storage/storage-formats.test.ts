@@ -212,11 +212,11 @@ describe("formats", () => {
     test(`the backups of format ${format} have format 1, and are restored in format 3`, async () => {
       const [dir, full, increment, restored] = [await filled(format), ...[1, 2, 3].map(temporaryFolder)] as string[];
       const fileOf = (folder?: string) => join(folder as string, "store.db");
-      copyChanges(fileOf(dir), [], fileOf(full));
+      copyChanges(fileOf(dir), () => ({ files: [], target: fileOf(full) }));
       await using(dir as string, (storage) =>
         write(storage, [putAt(0, 2 * LARGE), { key: rowAt(1), value: undefined }]),
       );
-      const { written, gone } = copyChanges(fileOf(dir), [fileOf(full)], fileOf(increment));
+      const { written, gone } = copyChanges(fileOf(dir), () => ({ files: [fileOf(full)], target: fileOf(increment) }));
       assert.deepEqual([written, gone], [1, 1]);
       copyState([fileOf(full), fileOf(increment)], fileOf(restored));
       assert.deepEqual([headerOf(full as string).format, headerOf(restored as string).format], [1, 3]);
@@ -274,10 +274,10 @@ describe("format 4", () => {
   test("a backup has it from then on, and so has the store that is restored from it", async () => {
     const dir = await filled(1);
     const [full, first, second] = [1, 2, 3].map(() => fileOf(temporaryFolder())) as [string, string, string];
-    copyChanges(fileOf(dir), [], full);
+    copyChanges(fileOf(dir), () => ({ files: [], target: full }));
     await requireClear(dir);
-    copyChanges(fileOf(dir), [full], first);
-    copyChanges(fileOf(dir), [full, first], second);
+    copyChanges(fileOf(dir), () => ({ files: [full], target: first }));
+    copyChanges(fileOf(dir), () => ({ files: [full, first], target: second }));
     for (const [files, backupFormat, storeFormat, required] of [
       [[full], 1, 3, []],
       [[full, first, second], 4, 4, ["clear"]],

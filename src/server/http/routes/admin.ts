@@ -8,6 +8,7 @@ import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted, timeoutMsOf } from "../query.js";
 import { withJsonSchema } from "../reports/fields.js";
 import * as reports from "../reports/reports.js";
+import { BACKUP_HOLD_ROUTES } from "./backup-hold.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
 import { FEED_ROUTES } from "./feeds.js";
 import { INDEX_ROUTES } from "./indexes.js";
@@ -310,6 +311,7 @@ export const ROUTES: readonly Route[] = [
   }),
   ...SURVEY_ROUTES,
   ...PUBSUB_ROUTES,
+  ...BACKUP_HOLD_ROUTES,
   ...TOKEN_ROUTES,
 ];
 

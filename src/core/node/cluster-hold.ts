@@ -1,0 +1,91 @@
+/**
+ * Takes and releases the hold of a backup (core/coordinator/backup-hold.ts) at all members, and answers their requests for it.
+ */
+
+import type { Limits } from "../config/limits.js";
+import { type AskAllParts, askAll, nodesWithRows } from "../coordinator/ask-all.js";
+import { type BackupHold, DRAIN_MS_MAX } from "../coordinator/backup-hold.js";
+import type { NodeId } from "../ports.js";
+import type { MessageOf } from "../rpc/messages.js";
+import type { Turn } from "../turn.js";
+import type { NodeParts } from "./wiring.js";
+
+export interface HoldOutcome {
+  /** What each member has answered. If two outcomes are equal in this, no step of a transaction was sent between them. */
+  readonly progress: readonly { readonly node: NodeId; readonly progress: string }[];
+  /** The members without an answer, each with its reason: "n3 is down". */
+  readonly failures: readonly string[];
+  /** Whether the hold goes on at this node. */
+  readonly held: boolean;
+  /** See `BackupHold.missing`. */
+  readonly awaited: readonly NodeId[];
+}
+
+export interface HoldApi {
+  /** With `isForAll` the hold lasts until the snapshots of all members are reported, by this holder or by others. */
+  take(name: string, isForAll: boolean, done: (outcome: HoldOutcome) => void): void;
+  release(name: string, opened: readonly NodeId[], done: (outcome: HoldOutcome) => void): void;
+}
+
+interface ClusterHoldParts extends AskAllParts {
+  readonly turn: Turn;
+  readonly limits: Limits;
+  readonly backupHold: BackupHold;
+  readonly canHold: (node: NodeId) => boolean;
+}
+
+export class ClusterHold implements HoldApi {
+  /** Tells this process from earlier ones, whose counts of steps began at 0 too. It is drawn when it is first needed. */
+  private processName: string | undefined;
+  private readonly parts: ClusterHoldParts;
+
+  constructor(turn: Turn, { coordinators, network }: NodeParts) {
+    const { limits, backupHold } = coordinators.single;
+    const canHold = (node: NodeId) => network.peers.can(node, "transactions");
+    this.parts = { ...coordinators.everyNode, turn, limits, backupHold, canHold };
+  }
+
+  take(name: string, isForAll: boolean, done: (outcome: HoldOutcome) => void): void {
+    const nodes = isForAll ? nodesWithRows(this.parts.ring) : [];
+    this.askMembers({ kind: "hold", action: "take", name, nodes }, done);
+  }
+
+  release(name: string, opened: readonly NodeId[], done: (outcome: HoldOutcome) => void): void {
+    const nodes = nodesWithRows(this.parts.ring).filter((node) => opened.includes(node));
+    this.askMembers({ kind: "hold", action: "release", name, nodes }, done);
+  }
+
+  onRequest({ action, name, nodes }: MessageOf<"hold">, reply: (reply: MessageOf<"hold-reply">) => void): void {
+    const { backupHold, limits, turn } = this.parts;
+    const { random } = turn.world;
+    this.processName ??= `${random.u32()}-${random.u32()}`;
+    const answer = () => reply({ kind: "hold-reply", progress: `${this.processName}:${backupHold.stepsSent}` });
+    if (action === "take") return backupHold.take({ name, awaited: nodes }, limits.backupHoldMsMax, answer);
+    // The answer comes first, because the release sends the steps that have waited.
+    answer();
+    backupHold.release(name, nodes);
+  }
+
+  /** Whether a proposal may go on. No hold reaches a node that is no member, so its steps are held and counted here. */
+  admits(from: NodeId, { step }: MessageOf<"propose">): boolean {
+    const { ring, backupHold } = this.parts;
+    return step === undefined || nodesWithRows(ring).includes(from) || backupHold.tryStep();
+  }
+
+  private askMembers(request: MessageOf<"hold">, done: (outcome: HoldOutcome) => void): void {
+    const { turn, limits, backupHold, isAlive, canHold } = this.parts;
+    const timeoutMs = DRAIN_MS_MAX + limits.requestDeadlineMs;
+    const question = { requestFor: () => request, timeoutMs, patienceMs: timeoutMs, isEnough: () => false };
+    const able = { ...this.parts, isAlive: (node: NodeId) => isAlive(node) && canHold(node) };
+    const failureOf = ([node, reason]: [NodeId, string]) =>
+      `${node} ${isAlive(node) && !canHold(node) ? "is not connected, or runs an earlier release" : reason}`;
+    turn.run(() =>
+      askAll<"hold">(able, question, ({ replies, missing }) => {
+        const progress = [...replies].map(([node, reply]) => ({ node, progress: reply.progress }));
+        const failures = [...missing].map(failureOf);
+        const outcome = { progress, failures, held: backupHold.isTaken, awaited: backupHold.missing };
+        turn.answer(() => done(outcome));
+      }),
+    );
+  }
+}
