@@ -45,7 +45,7 @@ const EDIT: Names<EditOptions> = { ...CHANGE, return: true };
 const DELETE: Names<DeleteOptions> = { ...CHANGE, stamp: true, version: true, ifVersion: true, fence: true };
 const READING = { hedge: true, readRepair: true, mend: true, merge: true, single: true } as const;
 const GET: Names<GetOptions> = { ...CELL, ...READING };
-const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, fence: true };
+const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, ttl: true, fence: true };
 const CREATE: Names<CreateOptions> = { ...UPDATE, idempotencyKey: true };
 const COMPARE: Names<CompareOptions & Pick<DeleteOptions, "ifVersion">> = { ...CREATE, version: true, ifVersion: true };
 const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
@@ -286,7 +286,7 @@ const WITHOUT_OPTION: Readonly<Partial<Record<Meaning, string>>> = {
   absence: "only put and create can ask that a key has no value, in a bucket with `writes: agreed`",
   condition: `this call takes no such condition: ${CONDITIONS}`,
   fence: `this call takes no such condition: ${CONDITIONS}`,
-  expiry: "only the values of put expire: counters, sets, maps and the values of agreed buckets do not",
+  expiry: "only the values of put, create, compareAndSet and update expire: counters, sets and maps do not",
   order: "this call has one order, which cannot be changed",
   ascending: "keys come in the order of their hashes; only the cells of a row are sorted",
   setting: "the settings of a bucket are made in cluster.yaml, or with `murmur bucket create`",

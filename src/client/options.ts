@@ -343,6 +343,8 @@ export interface DeleteOptions extends CellOptions {
 export interface UpdateOptions extends CellOptions {
   /** The content type to store, as for `put`. Without it, `update` keeps the content type that it has read. */
   readonly contentType?: string | undefined;
+  /** The new value expires after this time, as for `put`. It does not keep the expiry of the value that it replaces. */
+  readonly ttl?: string | number | undefined;
   /** The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. */
   readonly fence?: number | undefined;
 }

@@ -67,6 +67,7 @@ export interface Transport {
  * its ability. Nodes tell each other these names when they connect, and ignore names that they do not know.
  */
 export const ABILITIES = [
+  "agreed-expiry", // agreed states with an expiry, and proposers that delete values which are due
   "agreement", // core/rpc/agreement-messages.ts
   "clear", // the marks of cleared ranges (core/crdt/clear-mark.ts), and core/rpc/clear-messages.ts
   "clock-check", // the message of that name

@@ -306,7 +306,7 @@ test("a refusal names the option to use, and rejects the promise", async () => {
     [bucket.put("k", 1, { ifAbsent: "true" } as never), /ifAbsent takes true or false/],
     [bucket.put("k", 1, { consistency: "ALL", w: "ONE" }), /consistency is ALL, and w is ONE/],
     [bucket.put("k", 1, { version: "AQ", ifVersion: "Ag" }), /two names of one condition/],
-    [bucket.add("k", 1, { ttl: "1s" } as never), /counters, sets, maps .* do not/],
+    [bucket.add("k", 1, { ttl: "1s" } as never), /counters, sets and maps do not/],
     [bucket.keys("tmp:" as never), /keys takes its options as an object/],
     [bucket.keys({ sort: "asc" } as never), /one order/],
     [bucket.keys({ order: "asc" } as never), /the order of their hashes/],

@@ -57,7 +57,7 @@ export interface PutChange<Value = unknown> extends ChangedKey, Omit<GetResult<V
   readonly kind: "put";
   /** The sort key of the cell, in a bucket of type `row`. */
   readonly sort?: string;
-  /** When the value expires, or the last of its siblings. No change tells of that. */
+  /** When the value expires, or the last of its siblings. Only in an agreed bucket does a `delete` follow. */
   readonly expiresAt?: Date;
 }
 

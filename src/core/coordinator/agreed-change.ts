@@ -11,6 +11,7 @@ import { NO_CHANGES } from "../crdt/known-changes.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import { holds, type Judgement, type JudgingContext, OLD_IDS_MAX, UNTOUCHED, written } from "./agreed-rules.js";
+import { expireIfDue } from "./expire.js";
 import { judgeStep, keptCalls } from "./transaction-change.js";
 
 /** A request that waits for its outcome. */
@@ -48,7 +49,9 @@ export function judgeAll(
   let state = current;
   for (const waiting of sorted) {
     const { request, isSent } = waiting;
-    const verdict = judge(state, request, moment);
+    state = expireIfDue(state, moment);
+    // A change that has made the current version must learn so, even if that version has just expired.
+    const verdict = judge(hasMade(request, current) ? current : state, request, moment);
     if (verdict.kind === "next") {
       state = verdict.state;
       answers.set(waiting, { status: "done", version: request.version, ...verdict.answer, state });
@@ -60,6 +63,10 @@ export function judgeAll(
     answers.set(waiting, { status, version: verdict.version, state });
   }
   return { state, answers };
+}
+
+function hasMade({ op, step, version }: Omit<Propose, "kind">, current: Agreed | undefined): boolean {
+  return op !== undefined && step === undefined && compareStamps(current?.version ?? NO_VERSION, version) === 0;
 }
 
 function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, moment: JudgingContext): Judgement {

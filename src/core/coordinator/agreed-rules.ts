@@ -28,7 +28,7 @@ export type Judgement =
 export interface JudgingContext {
   /** The stamp of the next state. */
   readonly ballot: Stamp;
-  /** The time by which old ids are forgotten, in milliseconds since 1970. */
+  /** The time by which values expire and old ids are forgotten, in milliseconds since 1970. */
   readonly nowMs: number;
   readonly limits: Limits;
 }
@@ -46,7 +46,8 @@ export const UNTOUCHED: Agreed = { ...NOTHING, stamp: NO_VERSION, version: NO_VE
 /** The state with another content. Its ballot, its ids, and all that transactions have left in it stay. */
 export function written(current: Agreed, op: Put | Delete, version: Stamp, fence: number): Agreed {
   const content = op.kind === "put" ? { tombstone: false, contentType: op.contentType, value: op.value } : NOTHING;
-  return { ...current, ...content, version, fence: Math.max(fence, current.fence) };
+  const expiresAtMs = op.kind === "put" ? op.expiresAtMs : undefined;
+  return { ...current, ...content, expiresAtMs, version, fence: Math.max(fence, current.fence) };
 }
 
 /** The part of a state on which conditions depend. */

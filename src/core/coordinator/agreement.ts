@@ -3,7 +3,7 @@
  *
  * A read asks a majority of the owners what they have, and writes nothing. If the state with the highest ballot is
  * decided, it is the answer. That costs what any QUORUM read costs, and it is linearizable. Otherwise a change is under way
- * or was left half done, and the read queues up behind it.
+ * or was left half done, and the read queues up behind it. It does the same if the value is due to expire (expire.ts).
  *
  * A write goes to the first owner in preference order that is up, where the changes of the cell queue (agreed-cells.ts).
  *
@@ -12,6 +12,7 @@
 
 import { RequestTime } from "../../util/request-time.js";
 import { type Agreed, agreed, contextOf, NO_VERSION } from "../crdt/agreed.js";
+import { isDue } from "../crdt/agreed-expiry.js";
 import { highestTimeUs, lastStampOf } from "../crdt/causal-context.js";
 import { hasWaitingChange, type Lock, type Slot } from "../crdt/slot.js";
 import type { Stamp } from "../crdt/stamp.js";
@@ -47,9 +48,19 @@ export function isAgreed(parts: Pick<CoordinatorParts, "latticeOf">, bucket: str
   return parts.latticeOf(bucket).tag === agreed.tag;
 }
 
-/** Brings a cell to a decided state, if it has one that is only accepted, and finishes the transaction in its slot. */
-export function settle(parts: CoordinatorParts, cells: AgreedCells, row: Uint8Array, timeoutMs: number): void {
+/**
+ * Brings a cell to a decided state, if it has one that is only accepted or is due to expire. Then it calls `onAnswered`,
+ * and finishes the transaction in the cell's slot.
+ */
+export function settle(
+  parts: CoordinatorParts,
+  cells: AgreedCells,
+  row: Uint8Array,
+  timeoutMs: number,
+  onAnswered?: () => void,
+): void {
   cells.propose({ ...READING, row, version: NO_VERSION, isRepeated: false, timeoutMs }, ({ state }) => {
+    onAnswered?.();
     const slot = state === undefined ? undefined : agreed.decode(state)?.slot;
     if (slot !== undefined) finish(parts, row, slot, new RequestTime(parts.clock, timeoutMs), () => {});
   });
@@ -126,8 +137,8 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
 
   protected answer(): void {
     const { current, isDecided } = latestOf(this.answers, acceptorsOf(this.parts.ring, this.place.row));
-    if (isDecided) return this.answerWith(current);
-    this.parts.meter.count("murmur_agreement_reads_settled_total");
+    if (isDecided && !isDue(current, this.parts.hybridClock.nowMs())) return this.answerWith(current);
+    if (!isDecided) this.parts.meter.count("murmur_agreement_reads_settled_total");
     const order = {
       wanted: READING,
       version: NO_VERSION,
@@ -151,8 +162,11 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
 
   private answerWith(state: Agreed | undefined): void {
     const slot = state?.slot;
+    // A lock without a change matters only if it holds up an expiry.
+    const mayBeOutdated = hasWaitingChange(slot) || isDue(state, this.parts.hybridClock.nowMs());
     // Another lock than the one that was met has come during this read, so the value below it is new enough.
-    if (hasWaitingChange(slot) && this.request.waiter?.isWaitingFor(slot) !== false) return this.waitFor(slot);
+    if (slot?.kind === "lock" && mayBeOutdated && this.request.waiter?.isWaitingFor(slot) !== false)
+      return this.waitFor(slot);
     this.done({ ok: true, view: agreed.view(state, 0), replicas: this.calls.report(), repaired: [] });
   }
 }
@@ -178,6 +192,8 @@ export function writeAgreed(
   const place = locateAgreed(parts, request);
   const old = locate(parts, request).owners.filter(({ node, alive }) => alive && parts.isBeforeAgreement(node));
   if (old.length > 0) return refuse(failureBeforeSending("unavailable", level, earlierReleaseText(old)));
+  const tooEarly = op.kind === "put" && op.expiresAtMs !== undefined ? parts.expiryRefusal() : undefined;
+  if (tooEarly !== undefined) return refuse(failureBeforeSending("unavailable", level, tooEarly));
   const plan = planFor("QUORUM", place.owners, hereOf(parts), place.otherLayoutOwners);
   const badLevel = levelRefusal(parts, request, place.owners);
   if (badLevel !== undefined) return refuse(failureBeforeSending("bad-level", level, badLevel));

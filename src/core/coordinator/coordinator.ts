@@ -86,6 +86,8 @@ export interface CoordinatorParts {
    * ones.
    */
   readonly isBeforeAgreement: (node: NodeId) => boolean;
+  /** Why values of agreed buckets cannot have a `ttl` yet; undefined when they can. */
+  readonly expiryRefusal: () => string | undefined;
   /** Whether a node is connected and understands `reverse-range`. */
   readonly canReadReverse: (node: NodeId) => boolean;
   /** Whether a node is connected and knows the type `redis`. Without this function, all nodes count as able. */

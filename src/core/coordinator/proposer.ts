@@ -24,6 +24,7 @@ import { timeLeftMs } from "../../util/request-time.js";
 import { fraction } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
+import { dueAtMs } from "../crdt/agreed-expiry.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Cancel, Clock, Meter, NodeId, Random } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
@@ -63,7 +64,7 @@ export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
   readonly meter: Meter;
   readonly limits: Limits;
   readonly hybridClock: Pick<HybridClock, "tick" | "observe" | "nowMs" | "latestSaneUs">;
-  readonly entryAges: Pick<EntryAges, "nowUs">;
+  readonly entryAges: Pick<EntryAges, "nowUs" | "isClockOff">;
   /** Whether a node is connected and understands these messages. */
   readonly canAgree: (node: NodeId) => boolean;
 }
@@ -83,6 +84,7 @@ export interface PromisedBallot {
 const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
 /** The first wait after a refused ballot; it grows with each try. */
 const PAUSE_MS = 4;
+const CLOCK_OFF = "a replica whose clock is off cannot tell whether the key has expired";
 
 export class Proposer {
   private acceptors: Acceptors;
@@ -118,6 +120,7 @@ export class Proposer {
     if (promised?.step !== this.acceptors.step || this.isSent) return this.tryAgain();
     const { ballot } = promised;
     const known = agreed.decode(promised.state);
+    if (this.lacksClockFor(known)) return this.fail(CLOCK_OFF);
     const { state, answers } = judgeAll(known, this.waiting, this.judgingContextOf(ballot));
     if (state === undefined || state === known) this.readWithoutPromise(promised);
     else this.accept(state, answers);
@@ -130,6 +133,7 @@ export class Proposer {
   private readWithoutPromise(promised: PromisedBallot): void {
     this.askToPrepare(undefined, (found) => {
       const { current, isDecided } = this.latestIn(found);
+      if (this.lacksClockFor(current)) return this.fail(CLOCK_OFF);
       const { state, answers } = judgeAll(current, this.waiting, this.judgingContextOf(promised.ballot));
       if (state !== current || !isDecided) this.tryAgain();
       else this.finish(answers, promised);
@@ -176,6 +180,7 @@ export class Proposer {
   /** Goes on after a majority has promised the ballot, and told what it has. */
   private onPromised(ballot: Stamp, found: readonly AgreementAnswer[]): void {
     const { current, isDecided } = this.latestIn(found);
+    if (this.lacksClockFor(current)) return this.fail(CLOCK_OFF);
     // A state of an earlier try has all that these requests have changed, and their answers are known.
     const own = this.sent.find((sent) => current !== undefined && compareStamps(sent.ballot, current.stamp) === 0);
     const { state, answers } = own ?? judgeAll(current, this.waiting, this.judgingContextOf(ballot));
@@ -320,6 +325,11 @@ export class Proposer {
     this.after(PAUSE_MS * (1 + this.tries) * fraction(this.parts.random), () => {
       if (round === this.round && !this.isOver) this.tryAgain();
     });
+  }
+
+  /** Whether the value expires and this node cannot tell when, so that the next owner must be the proposer. */
+  private lacksClockFor(state: Agreed | undefined): boolean {
+    return state !== undefined && dueAtMs(state) !== undefined && this.parts.entryAges.isClockOff;
   }
 
   private judgingContextOf(ballot: Stamp) {

@@ -10,7 +10,8 @@
  * forward range goes on with a higher `from`.
  *
  * In an agreed bucket the owners name the cells whose last write may be in no row yet. At a level of a majority these are read
- * one by one, so that the range has every write that was acknowledged before it began.
+ * one by one, so that the range has every write that was acknowledged before it began. So are the cells that are due,
+ * which must not be left out before the owners have agreed on their expiry.
  *
  * The work is bounded: after half of the deadline, or `listRowsMax` cells, the range answers with what it has, and says where
  * to go on.
@@ -20,6 +21,8 @@ import { bytesToMapKey, compareBytes, NO_BYTES } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
 import type { Hedge } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
+import { type Agreed, agreed } from "../crdt/agreed.js";
+import { isDue } from "../crdt/agreed-expiry.js";
 import { ClearMark } from "../crdt/clear-mark.js";
 import type { View } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
@@ -62,8 +65,10 @@ interface MergedPage extends Repaired {
   readonly createdAtUs: number;
   /** Where the page ends, or undefined if it reaches the end of the span. */
   readonly next: Uint8Array | undefined;
-  /** The sort keys of the page's cells for which `cells` may lack an acknowledged write. */
+  /** The sort keys of the page's cells for which `cells` may lack an acknowledged write, or an agreed expiry. */
   readonly unsettled: readonly Uint8Array[];
+  /** The time by which the expiry of the page's cells is judged, in milliseconds since 1970. */
+  readonly nowMs: number;
 }
 
 type RangePageOutcome = MergedPage | Failed;
@@ -216,13 +221,24 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
 
   protected answer(): void {
     const { oldestUs: createdAtUs } = this.answerAges;
+    const nowMs = this.parts.hybridClock.nowMs();
+    if (this.cellLattice.tag === agreed.tag) this.noteDueCells(nowMs);
     this.done({
       ...this.report(),
       cells: this.tally.merged,
       createdAtUs,
       next: this.cut,
       unsettled: this.unsettledSorts(),
+      nowMs,
     });
+  }
+
+  private noteDueCells(nowMs: number): void {
+    for (const { sort, state } of this.tally.merged) {
+      if (!isDue(state as Agreed, nowMs)) continue;
+      const row = rowWithSort(this.from, sort);
+      this.unsettled.set(bytesToMapKey(row), row);
+    }
   }
 
   private unsettledSorts(): Uint8Array[] {
@@ -406,9 +422,8 @@ class RangePath {
   }
 
   /** The cells of a page in ascending order, deleted ones included. */
-  private cellsOf({ cells, createdAtUs }: MergedPage, settled: readonly LivingCell[]): LivingCell[] {
+  private cellsOf({ cells, createdAtUs, nowMs }: MergedPage, settled: readonly LivingCell[]): LivingCell[] {
     const lattice = this.parts.latticeOf(this.request.bucket);
-    const nowMs = this.parts.hybridClock.nowMs();
     const merged = cells.map(({ sort, state }): LivingCell => {
       const found = { state, encoded: () => lattice.encode(state), createdAtUs };
       return { sort, view: lattice.view(state, nowMs), found };

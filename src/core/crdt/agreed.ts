@@ -11,6 +11,7 @@
  */
 import { MalformedBytes, NO_BYTES, Reader, textOf, utf8, Writer } from "../../util/bytes.js";
 import type { Ability } from "../ports.js";
+import { isDue } from "./agreed-expiry.js";
 import { contextUpTo, EMPTY_CONTEXT } from "./causal-context.js";
 import { KNOWN_CHANGE_BYTES, KnownChanges, NO_CHANGES } from "./known-changes.js";
 import type { Lattice, View } from "./lattice.js";
@@ -23,6 +24,8 @@ export interface Agreed {
   readonly tombstone: boolean;
   readonly contentType: string;
   readonly value: Uint8Array;
+  /** The end of the value's `ttl`, in milliseconds since 1970. See `dueAtMs` in agreed-expiry.ts. */
+  readonly expiresAtMs?: number | undefined;
   /** The highest fencing token that any change of the cell had, or 0 if none had one. */
   readonly fence: number;
   readonly known: KnownChanges;
@@ -47,10 +50,11 @@ const HAS_KNOWN = 4;
 const HAS_SLOT = 16;
 const HAS_BAR = 32;
 const HAS_CALLS = 64;
+const HAS_EXPIRY = 128;
 /** The flags that all releases with agreed buckets know. */
 const FIRST_FLAGS = IS_TOMBSTONE | HAS_FENCE | HAS_KNOWN;
 const TRANSACTION_FLAGS = HAS_SLOT | HAS_BAR | HAS_CALLS;
-const ALL_FLAGS = FIRST_FLAGS | TRANSACTION_FLAGS;
+const ALL_FLAGS = FIRST_FLAGS | TRANSACTION_FLAGS | HAS_EXPIRY;
 
 const NO_ABILITIES: readonly Ability[] = [];
 
@@ -69,10 +73,12 @@ function merge(a: State, b: State): State {
   return compareStamps(a.stamp, b.stamp) >= 0 ? a : b;
 }
 
-function view(state: State): View {
+/** A linearizable read passes 0 as the time, since no clock may hide a value from it. */
+function view(state: State, nowMs: number): View {
   if (state === undefined) return { contents: [], context: EMPTY_CONTEXT };
-  const { tombstone, contentType, value, version } = state;
-  return { contents: tombstone ? [] : [{ contentType, value }], context: contextOf(version) };
+  const { tombstone, contentType, value, version, expiresAtMs } = state;
+  const content = expiresAtMs === undefined ? { contentType, value } : { contentType, value, expiresAtMs };
+  return { contents: tombstone || isDue(state, nowMs) ? [] : [content], context: contextOf(version) };
 }
 
 /** The causal context of a client that has read this version. */
@@ -82,13 +88,13 @@ export function contextOf(version: Stamp) {
 
 function encode(state: State): Uint8Array {
   if (state === undefined) throw new TypeError("bottom is not encoded");
-  const { stamp, version, tombstone, fence, known, value, slot, barredUs, calls = NO_CHANGES } = state;
+  const { stamp, version, tombstone, fence, known, value, expiresAtMs, slot, barredUs, calls = NO_CHANGES } = state;
   const contentType = utf8(state.contentType);
   const writer = new Writer(64 + contentType.length + value.length + known.bytes.length + calls.bytes.length);
   const flags = (tombstone ? IS_TOMBSTONE : 0) | (fence > 0 ? HAS_FENCE : 0) | (known.count > 0 ? HAS_KNOWN : 0);
   const transactionFlags =
     (slot ? HAS_SLOT : 0) | (barredUs === undefined ? 0 : HAS_BAR) | (calls.count > 0 ? HAS_CALLS : 0);
-  writer.u8(TAG).u8(flags | transactionFlags);
+  writer.u8(TAG).u8(flags | transactionFlags | (expiresAtMs === undefined ? 0 : HAS_EXPIRY));
   writeStamp(writer, stamp);
   writeStamp(writer, version);
   if (fence > 0) writer.u53(fence);
@@ -96,6 +102,7 @@ function encode(state: State): Uint8Array {
   if (slot !== undefined) writeSlot(writer, slot);
   if (barredUs !== undefined) writer.u53(barredUs);
   if (calls.count > 0) writer.varint(calls.count).raw(calls.bytes);
+  if (expiresAtMs !== undefined) writer.u53(expiresAtMs);
   return writer.short(contentType).raw(value).finish();
 }
 
@@ -109,13 +116,15 @@ function decode(bytes: Uint8Array): State {
   const fence = flags & HAS_FENCE ? reader.u53() : 0;
   const known = flags & HAS_KNOWN ? readKnown(reader) : NO_CHANGES;
   const ofTransactions = flags & TRANSACTION_FLAGS ? readTransactionFields(reader, flags) : undefined;
+  const expiry = flags & HAS_EXPIRY ? { expiresAtMs: reader.u53() } : undefined;
   const contentType = textOf(reader.short());
   const value = reader.rest();
   const tombstone = (flags & IS_TOMBSTONE) !== 0;
   if (contentType === undefined) throw new MalformedBytes("a content type that is not UTF-8");
   if (((flags & HAS_FENCE) !== 0) !== fence > 0) throw new MalformedBytes("a fencing token of 0");
   if (tombstone && contentType.length + value.length > 0) throw new MalformedBytes("a tombstone with a value");
-  return { stamp, version, tombstone, contentType, value, fence, known, ...ofTransactions };
+  if (tombstone && expiry !== undefined) throw new MalformedBytes("a tombstone with an expiry");
+  return { stamp, version, tombstone, contentType, value, fence, known, ...ofTransactions, ...expiry };
 }
 
 function readTransactionFields(reader: Reader, flags: number): Pick<Agreed, "slot" | "barredUs" | "calls"> {
@@ -129,7 +138,8 @@ function readTransactionFields(reader: Reader, flags: number): Pick<Agreed, "slo
 /** The abilities that a release needs to read an encoded state of any type, which begins at `offset`. */
 export function abilitiesToRead(bytes: Uint8Array, offset: number): readonly Ability[] {
   const flags = bytes[offset] === TAG ? (bytes[offset + 1] ?? 0) : 0;
-  return flags & TRANSACTION_FLAGS ? ["transactions"] : NO_ABILITIES;
+  const abilities: readonly Ability[] = flags & TRANSACTION_FLAGS ? ["transactions"] : NO_ABILITIES;
+  return flags & HAS_EXPIRY ? [...abilities, "agreed-expiry"] : abilities;
 }
 
 function isDead(state: State, nowMs: number): boolean {

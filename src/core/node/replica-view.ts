@@ -4,6 +4,8 @@
 
 import type { CircuitBreaker } from "../coordinator/circuit-breaker.js";
 import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import { expiryRefusalFor } from "../coordinator/expire.js";
+import type { MemberAbilities } from "../membership/member-abilities.js";
 import type { Peers } from "../membership/peers.js";
 import type { Clock, NodeId } from "../ports.js";
 
@@ -11,6 +13,7 @@ interface ViewParts {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly peers: Pick<Peers, "isAlive" | "can" | "hasHad">;
+  readonly memberAbilities: Pick<MemberAbilities, "lacking">;
   readonly breaker: Pick<CircuitBreaker, "isOpen">;
   /** Whether a peer that stops waits for the end of this node's running requests. */
   readonly isAwaitedBy: (peer: NodeId) => boolean;
@@ -18,10 +21,10 @@ interface ViewParts {
 
 type ReplicaView = Pick<
   CoordinatorParts,
-  "isAlive" | "isDraining" | "canCheckClock" | "canAgree" | "isBeforeAgreement" | "canReadReverse" | "canEditRedis"
+  "isAlive" | "isDraining" | "canCheckClock" | "canAgree" | "isBeforeAgreement" | "canReadReverse" | "canEditRedis" | "expiryRefusal"
 >;
 
-export function replicaViewOf({ self, clock, peers, breaker, isAwaitedBy }: ViewParts): ReplicaView {
+export function replicaViewOf({ self, clock, peers, memberAbilities, breaker, isAwaitedBy }: ViewParts): ReplicaView {
   return {
     isAlive: (node) => peers.isAlive(node) && !breaker.isOpen(node, clock.nowMs()),
     isDraining: (node) => isAwaitedBy(node) && peers.can(node, "stopping"),
@@ -30,5 +33,6 @@ export function replicaViewOf({ self, clock, peers, breaker, isAwaitedBy }: View
     isBeforeAgreement: (node) => !peers.hasHad(node, "agreement"),
     canReadReverse: (node) => peers.can(node, "reverse-range"),
     canEditRedis: (node) => peers.can(node, "redis"),
+    expiryRefusal: () => expiryRefusalFor(memberAbilities.lacking("agreed-expiry")),
   };
 }

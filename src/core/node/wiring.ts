@@ -39,6 +39,7 @@ import { AgreementJoin } from "../repair/agreement-join.js";
 import { AgreementUpkeep } from "../repair/agreement-upkeep.js";
 import { AntiEntropy } from "../repair/anti-entropy.js";
 import { DiskNewsExchange } from "../repair/disk-news.js";
+import { ExpirySweep } from "../repair/expiry-sweep.js";
 import { Flushes, HintDelivery } from "../repair/hint-delivery.js";
 import { Purge } from "../repair/purge.js";
 import { Repair } from "../repair/repair.js";
@@ -469,7 +470,6 @@ function openRepair(opened: Opened) {
   const { hybridClock, acceptorStatus } = incarnation;
   const shared = sharedByRepair(opened);
   const antiEntropy = new AntiEntropy(shared, others);
-  const tombstoneCollection = new TombstoneCollection(shared);
   const storeRebuild = new StoreRebuild(shared);
   node.turn.onDamagedCommit(() => storeRebuild.begin("a page cannot be written"));
   const rowRepair = new RowRepair(shared);
@@ -482,8 +482,10 @@ function openRepair(opened: Opened) {
     () => hybridClock.actor,
     hasAgreedBuckets,
   );
-  const settleCell = (row: Uint8Array): void =>
-    settle(all().coordinators.single, all().coordinators.agreedCells, row, config.limits.requestDeadlineMs);
+  const settleCell = (row: Uint8Array, onAnswered?: () => void): void =>
+    settle(all().coordinators.single, all().coordinators.agreedCells, row, config.limits.requestDeadlineMs, onAnswered);
+  const expirySweep = new ExpirySweep({ hybridClock, settle: settleCell, later: (step) => node.turn.later(step) });
+  const tombstoneCollection = new TombstoneCollection({ ...shared, expirySweep });
   const agreementUpkeep = new AgreementUpkeep({ ...shared, settle: settleCell }, hasAgreedBuckets);
   const missesPromises = () => agreementJoin.isPending;
   const moves = new Moves({ ...shared, antiEntropy, hasAgreements: hasAgreedBuckets, missesPromises });
@@ -532,7 +534,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
   const breaker = new CircuitBreaker(limits, random);
   /** What the layers around a call to a replica share: see `call` below, where the first layer is the outermost. */
   const around = { self, clock, meter, random, limits, ring, isAlive, later };
-  const replicaView = replicaViewOf({ self, clock, peers, breaker, isAwaitedBy: (peer) => host.isAwaitedBy(peer) });
+  const replicaView = replicaViewOf({ ...node, clock, peers, breaker, isAwaitedBy: (peer) => host.isAwaitedBy(peer) });
   const ofTransactions = { backupHold: new BackupHold(clock), completing: new Set<string>() };
   const partsWith = (latencies: Latencies): CoordinatorParts => ({
     self,

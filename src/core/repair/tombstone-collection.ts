@@ -18,6 +18,7 @@ import { readSlice, type SliceSize } from "../replica/slice.js";
 import { isAtRest, type Tombstones } from "../replica/tombstones.js";
 import type { Collectable, CollectTombstones, TombstoneVote } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
+import type { ExpirySweep } from "./expiry-sweep.js";
 
 /** Every owner of a row, and the incarnation of its store that voted. */
 type Voters = ReadonlyMap<NodeId, Actor>;
@@ -131,6 +132,8 @@ type TombstoneCollectionParts = Pick<
   readonly tombstones: Tombstones;
   /** Whether the feeds allow the collection of a row's tombstone now: see journal-upkeep.ts. */
   readonly mayCollect: (row: Uint8Array) => boolean;
+  /** Is shown each row that this node leads: an agreed value that is due must become a tombstone first. */
+  readonly expirySweep: Pick<ExpirySweep, "consider">;
 };
 
 interface Candidate extends Collectable {
@@ -247,6 +250,7 @@ export class TombstoneCollection {
       const owners = ring.ownersOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
       if (owners[0] !== ring.self) continue;
       this.ledRows++;
+      this.parts.expirySweep.consider(row, record);
       const collectable = this.collectableOf(row, record);
       if (collectable === undefined) continue;
       if (collectable.upToUs === 0) this.deadRows++;

@@ -165,8 +165,9 @@ function valuesIn(lattice: AnyLattice, state: Uint8Array | undefined): readonly 
   if (state === undefined || !INDEXED_TAGS.includes(lattice.tag)) return NONE;
   try {
     return lattice.view(lattice.decode(state), Number.NEGATIVE_INFINITY).contents.map((content) => {
-      const { value, expiresAtMs = Number.POSITIVE_INFINITY } = content;
-      return { json: jsonOfContent(content), bytes: value.length, expiresAtMs };
+      // The entry of an agreed value stays until the owners have agreed on its expiry, which deletes the value.
+      const expiresAtMs = (lattice.tag === agreed.tag ? undefined : content.expiresAtMs) ?? Number.POSITIVE_INFINITY;
+      return { json: jsonOfContent(content), bytes: content.value.length, expiresAtMs };
     });
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;

@@ -4,7 +4,8 @@
  */
 
 import { bytesToMapKey, compareBytes, copyOf, equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
-import { agreed } from "../crdt/agreed.js";
+import { type Agreed, agreed } from "../crdt/agreed.js";
+import { isDue } from "../crdt/agreed-expiry.js";
 import type { ClearMark } from "../crdt/clear-mark.js";
 import { type Cell, encodeCells } from "../crdt/row.js";
 import { type Row, StorageDamage } from "../ports.js";
@@ -170,6 +171,8 @@ export class KeyScanner {
     const lattice = latticeOf(bucket);
     try {
       const state = lattice.decode(stateOfRecord(row, record));
+      // One replica's clock does not decide that an agreed value has expired, so the coordinator reads the key.
+      if (lattice.tag === agreed.tag && isDue(state as Agreed, hybridClock.nowMs())) return { row, digest: undefined };
       const isAbsent =
         lattice.isAbsent(state, hybridClock.nowMs()) || mark?.covers(sortOfRow(row), lattice.lastStamp(state)) === true;
       return isAbsent ? undefined : { row, digest: copyOf(digestOfRecord(record)) };

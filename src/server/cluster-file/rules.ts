@@ -294,14 +294,13 @@ function checkRedis({ redis, buckets }: ClusterDraft, refuse: Refuse): void {
   }
 }
 
-/** Agreed registers have no expiry and no timestamps from clients. A majority of all owners decides on their writes. */
+/** Agreed registers have no timestamps from clients. A majority of all owners decides on their writes. */
 function checkAgreed(bucket: BucketDraft, path: Path, refuse: Refuse): void {
-  const { type = "register", cells = "register", ttl, clientStamps, consistency } = bucket;
+  const { type = "register", cells = "register", clientStamps, consistency } = bucket;
   const content = type === ROW ? cells : type;
   if (content !== "register") {
     refuse([...path, "writes"], `expected a bucket of registers for writes: agreed, found ${content}; remove the line`);
   }
-  if (ttl !== undefined) refuse([...path, "ttl"], "expected no ttl in a bucket with writes: agreed; remove the line");
   if (clientStamps === true) {
     refuse([...path, "clientStamps"], "expected no clientStamps in a bucket with writes: agreed; remove the line");
   }

@@ -337,8 +337,7 @@ export function timeoutMsOf(text: string, { requestDeadlineMsMax }: Limits): num
   });
 }
 
-function takeTtl(query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits): Problem | undefined {
-  if (bucket.isAgreed) return badRequest("ttl: the values of a bucket with `writes: agreed` do not expire");
+function takeTtl(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
   const ttlMs = parseDurationMs(value);
   if (ttlMs === undefined || ttlMs === 0) {
     return badRequest(`ttl takes a duration such as 60s or 12h, not ${quoted(value)}`);

@@ -32,7 +32,8 @@ export function wrongEntryAt(cluster: SimCluster, node: NodeId): string | undefi
         const term = termOf(parseFields(fields), jsonOfContent(content));
         if (typeof term === "string") continue;
         const name = hexOf(keyAt(number, term, rowOfAgreementKey(key)));
-        expected.set(name, Math.max(expected.get(name) ?? 0, content.expiresAtMs ?? NO_LIMIT));
+        const expiresAtMs = lattice.name === "agreed" ? undefined : content.expiresAtMs;
+        expected.set(name, Math.max(expected.get(name) ?? 0, expiresAtMs ?? NO_LIMIT));
       }
     }
   }

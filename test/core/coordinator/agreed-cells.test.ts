@@ -64,7 +64,7 @@ beforeEach(() => {
     meter: { count: () => {}, observe: () => {} } as never,
     limits: DEFAULT_LIMITS,
     hybridClock: { tick, observe: () => {}, latestSaneUs: () => Number.MAX_SAFE_INTEGER, nowMs: () => nowMs },
-    entryAges: { nowUs: () => 0 },
+    entryAges: { isClockOff: false, nowUs: () => 0 },
     canAgree: () => true,
     ring: { step: 1, topology, partitions: 1, writeOwnerSetsOf: () => [OWNERS] },
     stepOf: () => 1,

@@ -2,8 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { type Agreed, agreed, NOTHING } from "../../../src/core/crdt/agreed.js";
+import { dueAtMs } from "../../../src/core/crdt/agreed-expiry.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import { KnownChanges, NO_CHANGES } from "../../../src/core/crdt/known-changes.js";
+import { EXPIRY_MS_MAX, jsonOf, stringValue } from "../../../src/core/crdt/redis-value.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { at, stamp } from "./arbitraries.js";
 import { joinLaws } from "./laws.js";
@@ -20,7 +22,8 @@ const state: fc.Arbitrary<Agreed | undefined> = fc.option(
   stamp.map((ballot) => {
     const isGone = ballot.timeUs % 3 === 0;
     const content = isGone ? NOTHING : { tombstone: false, contentType: "text/plain", value: utf8(`${ballot.timeUs}`) };
-    return { ...content, stamp: ballot, version: ballot, fence: ballot.timeUs % 2, known: NO_CHANGES };
+    const expiry = ballot.timeUs % 3 === 1 ? { expiresAtMs: ballot.timeUs } : {};
+    return { ...content, ...expiry, stamp: ballot, version: ballot, fence: ballot.timeUs % 2, known: NO_CHANGES };
   }),
   { nil: undefined },
 );
@@ -57,6 +60,19 @@ test("the encoding of an agreed register never changes", () => {
   const withKnown = Buffer.from(agreed.encode({ ...LOCK, known: KnownChanges.of(change) })).toString("hex");
   const entry = `01${"01".repeat(16)}${"02".repeat(8)}${time(6)}${time(7)}${time(2)}`;
   assert.equal(withKnown, `0806${golden.slice(4)}${entry}0a${Buffer.from("text/plainhi").toString("hex")}`);
+  const withExpiry = Buffer.from(agreed.encode({ ...LOCK, expiresAtMs: 4 })).toString("hex");
+  assert.equal(withExpiry, `0882${golden.slice(4)}${time(4)}0a${Buffer.from("text/plainhi").toString("hex")}`);
+});
+
+test("a value that is due is no tombstone yet", () => {
+  assert.ok(!agreed.isDead({ ...LOCK, expiresAtMs: 4 }, 100));
+});
+
+test("a key of Redis' clients is due at the time inside its value, whatever its text looks like", () => {
+  const lookalike = '],"expiresAtMs":5}';
+  for (const atMs of [undefined, 1, EXPIRY_MS_MAX]) assert.equal(dueAtMs(jsonOf(stringValue(lookalike, atMs))), atMs);
+  assert.equal(dueAtMs({ ...jsonOf(stringValue("", 9)), contentType: "application/json" }), undefined);
+  assert.equal(dueAtMs({ ...jsonOf(stringValue("", 9)), expiresAtMs: 7 }), 7);
 });
 
 test("a client sees the version and not the ballot, so a confirmed state keeps its ETag", () => {

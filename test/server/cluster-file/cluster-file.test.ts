@@ -98,7 +98,6 @@ const BEHIND: readonly (readonly [lines: string, ...mistakes: string[]])[] = [
   [
     "buckets: { a: { type: counter, writes: agreed }, b: { writes: agreed, ttl: 5s, consistency: { read: ONE } } }",
     "6:40: buckets.a.writes: expected a bucket of registers for writes: agreed, found counter; remove the line",
-    "6:76: buckets.b.ttl: expected no ttl in a bucket with writes: agreed; remove the line",
     "6:101: buckets.b.consistency.read: expected QUORUM, which is the default of a bucket with writes: agreed; a request may ask for another consistency level, found ONE; remove the line",
   ],
   [

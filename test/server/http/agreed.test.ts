@@ -82,7 +82,7 @@ test("a fencing token is a number, and other buckets have none", async () => {
   await put({}, "?fence=12");
   assert.equal(edge.store.writes.at(-1)?.fence, 12);
   assert.equal((await put({}, "?fence=-1")).status, 400);
-  assert.equal((await put({}, "?ttl=5s")).status, 400);
+  assert.equal((await put({}, "?ttl=5s")).status, 204);
   const other = await edge.ask("PUT", "/v1/buckets/register/keys/a?fence=1", { body: "x" });
   assert.deepEqual([other.status, other.json.code], [409, "type-mismatch"]);
 });
@@ -132,7 +132,7 @@ test("a condition that a batch cannot keep refuses it with its place", async () 
     [{ bucket: "locks", ifAbsent: 1 }, 400, /^writes\[0\]\.ifAbsent: takes true or false/],
     [{ bucket: "locks", ifAbsent: true, ifVersion: "a" }, 400, /^writes\[0\]: takes ifAbsent or ifVersion, not both/],
     [{ bucket: "locks", fence: -1 }, 400, /^writes\[0\]\.fence takes the number of a Murmur-Fence header/],
-    [{ bucket: "locks", ttl: "5s" }, 400, /^writes\[0\]\.ttl: .* do not expire/],
+    [{ bucket: "locks", ttl: "0s" }, 400, /^writes\[0\]\.ttl takes a duration/],
   ];
   for (const [write, status, detail] of table) {
     const body = JSON.stringify({ writes: [{ key: "a", value: "", ...write }] });

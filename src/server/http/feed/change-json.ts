@@ -16,7 +16,7 @@ import { type MergedOutcome, mergeReads, siblingOf } from "../sibling-answers.js
 const VALUE_FIELDS = {
   contentType: text("The type with which the value was written."),
   value: text("The value, in base64."),
-  expiresAt: DATE.describe("When the value expires. No change tells of that.").optional(),
+  expiresAt: DATE.describe("When the value expires. Only in an agreed bucket does a delete follow.").optional(),
 };
 
 const CHANGE = report("Change", {
