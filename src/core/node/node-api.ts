@@ -100,6 +100,8 @@ export interface NodeApi {
   readonly peers: PeersApi;
   readonly hold: HoldApi;
   readonly redisPeers: RedisPeersApi;
+  /** Why values of agreed buckets cannot have a `ttl` yet; undefined when they can. */
+  expiryRefusal(): string | undefined;
   describe(): Condition;
   /** Adds a listener for changes of members as this node sees them, its own included. */
   followMembers(listener: MemberListener): void;

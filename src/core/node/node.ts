@@ -412,6 +412,10 @@ export class Node implements NodeApi {
     return { alive: peers.isAlive(node), membership: peers.statusOf(node), clockOffsetMs: peers.skew.offsetMs(node) };
   }
 
+  expiryRefusal(): string | undefined {
+    return this.parts.coordinators.single.expiryRefusal();
+  }
+
   get redisPeers(): NodeApi["redisPeers"] {
     return this.parts.redisPeers;
   }

@@ -21,7 +21,14 @@ interface ViewParts {
 
 type ReplicaView = Pick<
   CoordinatorParts,
-  "isAlive" | "isDraining" | "canCheckClock" | "canAgree" | "isBeforeAgreement" | "canReadReverse" | "canEditRedis" | "expiryRefusal"
+  | "isAlive"
+  | "isDraining"
+  | "canCheckClock"
+  | "canAgree"
+  | "isBeforeAgreement"
+  | "canReadReverse"
+  | "canEditRedis"
+  | "expiryRefusal"
 >;
 
 export function replicaViewOf({ self, clock, peers, memberAbilities, breaker, isAwaitedBy }: ViewParts): ReplicaView {

@@ -9,8 +9,8 @@ import { READING } from "../../../src/core/coordinator/forwarded-proposal.js";
 import { type Agreed, NOTHING } from "../../../src/core/crdt/agreed.js";
 import { KnownChanges } from "../../../src/core/crdt/known-changes.js";
 import type { Put } from "../../../src/core/crdt/operation.js";
-import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { partitionOf } from "../../../src/core/ring/layout.js";
+import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
 import { at } from "../crdt/arbitraries.js";
 import { keyOf, kindOf, putOf, TransactionCluster } from "./transaction-cluster.js";
@@ -29,7 +29,14 @@ test("an expiry keeps the record, the bar and the names of transactions", () => 
 });
 
 test("a change without an id that is sent again as its value expires is known as made", () => {
-  const request = { ...READING, op: putUntil(100), row: NO_BYTES, version: DUE.version, isRepeated: true, timeoutMs: 1 };
+  const request = {
+    ...READING,
+    op: putUntil(100),
+    row: NO_BYTES,
+    version: DUE.version,
+    isRepeated: true,
+    timeoutMs: 1,
+  };
   const waiting = { request, reply() {}, untilMs: 0, isSent: true };
   const { state, answers } = judgeAll(DUE, [waiting], MOMENT);
   assert.deepEqual([answers.get(waiting)?.status, state?.tombstone], ["done", true]);

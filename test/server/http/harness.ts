@@ -310,6 +310,7 @@ export class FakeStore implements NodeApi, ReportSource {
     return true;
   }
 
+  readonly expiryRefusal = () => undefined;
   readonly redisPeers = { keysRefusal: () => undefined, knowLookingEdits: () => true, filesRefusal: () => undefined };
 
   featuresInEffect: Features = new Map();

@@ -74,6 +74,9 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
       const { name, read, write, feed, ...others } = call.query;
       const refusal = feed ? call.edge.reports.clusterLog()?.alterRefusal : undefined;
       if (refusal !== undefined) return conflict(refusal);
+      const tooEarly =
+        others.writes === "agreed" && others.ttl !== undefined ? call.edge.node.expiryRefusal() : undefined;
+      if (tooEarly !== undefined) return conflict(tooEarly);
       const [readLevel, writeLevel] = [read, write].map((level) => (/^\d+$/.test(level ?? "") ? Number(level) : level));
       const written = { ...others, consistency: { read: readLevel, write: writeLevel } };
       let created = false;
