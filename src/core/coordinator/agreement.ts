@@ -137,8 +137,13 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
 
   protected answer(): void {
     const { current, isDecided } = latestOf(this.answers, acceptorsOf(this.parts.ring, this.place.row));
-    if (isDecided && !isDue(current, this.parts.hybridClock.nowMs())) return this.answerWith(current);
-    if (!isDecided) this.parts.meter.count("murmur_agreement_reads_settled_total");
+    if (isDue(current, this.parts.hybridClock.nowMs())) return this.askProposer();
+    if (isDecided) return this.answerWith(current);
+    this.parts.meter.count("murmur_agreement_reads_settled_total");
+    this.askProposer();
+  }
+
+  private askProposer(): void {
     const order = {
       wanted: READING,
       version: NO_VERSION,

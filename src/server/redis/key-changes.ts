@@ -7,6 +7,7 @@
  */
 import type { Level } from "../../core/config/limits.js";
 import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
+import { dueAtMs } from "../../core/crdt/agreed-expiry.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
 import { bytesOfView, type Content, USE_A_ROW, type View } from "../../core/crdt/lattice.js";
 import type { Delete, Op, Put } from "../../core/crdt/operation.js";
@@ -138,7 +139,7 @@ export class KeyChanges {
   }
 
   draftOf({ kind }: Target, { contents: [content], collection }: View): Draft {
-    const nowMs = Math.floor(this.edge.wallMs());
+    const nowMs = this.timeOfDraft(kind, content);
     const value = collection && "toValue" in collection ? collection.toValue() : content && lazyValueIn(content);
     if (content !== undefined && value === undefined) {
       throw new Refusal(`WRONGTYPE this key was written over HTTP, and is no valid ${content.contentType}`);
@@ -147,10 +148,20 @@ export class KeyChanges {
     return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax, ownerLooks);
   }
 
+  /**
+   * The time at which commands see a key. An agreed key that a read has found has not expired, whatever this node's clock
+   * says, so the time stays before its expiry. While a member of an earlier release may be its proposer, only the clock tells.
+   */
+  private timeOfDraft(kind: Target["kind"], content: Content | undefined): number {
+    const nowMs = Math.floor(this.edge.wallMs());
+    const dueMs = kind === "agreed" && content !== undefined ? dueAtMs(content) : undefined;
+    return dueMs !== undefined && dueMs <= nowMs && this.edge.node.expiryRefusal() === undefined ? dueMs - 1 : nowMs;
+  }
+
   private save(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
     if (target.kind === "redis") return this.saveEdits(target, level, draft);
     if (target.kind === "register") return this.saveRegister(target, level, draft, view);
-    // Nothing else frees the room of an agreed key that has expired.
+    // A proposer of an earlier release does not delete a key that has expired.
     const hasExpired = draft.value === undefined && view.contents.length > 0;
     return draft.changes.length === 0 && !hasExpired ? undefined : this.saveAgreed(target, level, draft, view);
   }
@@ -177,7 +188,9 @@ export class KeyChanges {
   }
 
   /** The operation that stores a draft in an agreed bucket. The expiry is stored inside the value. */
-  agreedOp(target: Target, { value }: Draft): Put | Delete {
+  agreedOp(target: Target, { value: drafted, nowMs }: Draft): Put | Delete {
+    const { ttlMs } = target.settings;
+    const value = drafted && ttlMs ? { ...drafted, expiresAtMs: drafted.expiresAtMs ?? nowMs + ttlMs } : drafted;
     const { valueBytesMax } = this.edge.limits;
     const isPlain = (value: Value) => value.type === "string" && value.expiresAtMs === undefined;
     const op = value === undefined ? DELETE : put(isPlain(value) ? contentOf(value) : editedJsonOf(value));
