@@ -78,6 +78,9 @@ export class FeedReader {
   private unlisted: Cell[] = [];
   private markMs = 0;
   private isCalm = false;
+  /** The first members that have not heard of the feed yet. Each ends the cursors that were taken before it does. */
+  private unaware: readonly NodeId[];
+  private wasTakenEarly = false;
 
   constructor(
     private readonly host: FeedReaderHost,
@@ -86,6 +89,7 @@ export class FeedReader {
     private readonly mayExpire: boolean,
   ) {
     this.prefix = happens(host.random, 0.2) ? utf8(bucket.startsWith("row") ? "row 1" : "key 1") : NO_BYTES;
+    this.unaware = host.cluster.members;
     this.next(0);
   }
 
@@ -112,11 +116,18 @@ export class FeedReader {
     const { cluster, random, serves } = this.host;
     cluster.clock.after(afterMs, () => {
       this.mirror?.watch();
+      this.forgetAwareNodes();
       const nodes = cluster.ids.filter(serves);
       if (nodes.length === 0) this.next(RETRY_AFTER_MS);
       else if (this.unlisted.length > 0) this.list(pick(random, nodes));
       else this.ask(pick(random, nodes));
     });
+  }
+
+  private forgetAwareNodes(): void {
+    const { cluster } = this.host;
+    const isAware = (node: NodeId) => cluster.runs(node) && cluster.member(node).ring.features.get(this.bucket)?.feed;
+    this.unaware = this.unaware.filter((node) => !isAware(node));
   }
 
   /** Returns the callback for a request. If the node dies or stands still, the reader goes on without its answer. */
@@ -175,6 +186,7 @@ export class FeedReader {
     if (this.mirror === undefined) {
       this.mirror = new FeedMirror(this.host, this.bucket, this.prefix);
       this.unlisted = this.mirror.listed;
+      this.wasTakenEarly = this.unaware.length > 0;
     } else {
       for (const change of changes) this.mirror.apply(change);
       if (changes.some(({ kind }) => kind === "clear")) noted.add(CLEAR_DELIVERED);
@@ -190,7 +202,8 @@ export class FeedReader {
   }
 
   private onRefused({ kind, detail }: { kind: string; detail: string }): void {
-    if (kind !== "cursor-expired" || !this.mayExpire) this.fail(`a reader was refused without a reason (${detail})`);
+    const hasReason = kind === "cursor-expired" && (this.mayExpire || this.wasTakenEarly);
+    if (!hasReason) this.fail(`a reader was refused without a reason (${detail})`);
     this.host.noted.add(CURSOR_EXPIRED);
     this.mirror = undefined;
     this.cursor = undefined;
