@@ -19,6 +19,7 @@ import type { Readiness } from "./readiness.js";
 import type { Replica } from "./replica.js";
 import type { RequiredAbilities } from "./required-abilities.js";
 import { holdsRows, keyOfRow, sortOfRow } from "./rows.js";
+import { isOnlyTransactionStep } from "./transaction-steps.js";
 
 interface JournalsParts {
   readonly storage: Storage;
@@ -82,7 +83,7 @@ export class Journals implements Deriver {
       for (const cleared of newlyCleared(change.before(), after)) {
         end = journal.append({ key, sort, cleared, copiedUs: undefined }, entryAges.nowUs(), batch);
       }
-    } else if (after !== undefined) {
+    } else if (after !== undefined && !isOnlyTransactionStep(this.parts.storage, change)) {
       const copiedUs = replica.isOwnAndReady(row) ? undefined : this.timeOfValue(bucket, after);
       end = journal.append({ key, sort, cleared: undefined, copiedUs }, entryAges.nowUs(), batch);
     }

@@ -1,0 +1,33 @@
+/**
+ * Tells the steps of transactions that change no value from other writes of a record: locks, bars and clearings. A feed
+ * would otherwise report keys that were only checked, and the new keys of a refused transaction as deleted.
+ */
+
+import { MalformedBytes } from "../../util/bytes.js";
+import { abilitiesToRead, agreed, NO_VERSION } from "../crdt/agreed.js";
+import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import { type Storage, StorageDamage } from "../ports.js";
+import type { RecordChange } from "./derived.js";
+import { stateOfRecord } from "./rows.js";
+
+/** Whether a write concerns a transaction, and has the version that its row has already. */
+export function isOnlyTransactionStep(storage: Pick<Storage, "latest">, change: RecordChange): boolean {
+  const { row, after } = change;
+  if (after?.[0] !== agreed.tag || !(hasTransactionFields(after) || hasTransactionFields(change.before())))
+    return false;
+  try {
+    const record = storage.latest(row);
+    return compareStamps(versionIn(after), versionIn(record && stateOfRecord(row, record))) === 0;
+  } catch (error) {
+    if (error instanceof StorageDamage || error instanceof MalformedBytes) return false;
+    throw error;
+  }
+}
+
+function hasTransactionFields(state: Uint8Array | undefined): boolean {
+  return state !== undefined && abilitiesToRead(state, 0).includes("transactions");
+}
+
+function versionIn(state: Uint8Array | undefined): Stamp {
+  return (state && agreed.decode(state)?.version) ?? NO_VERSION;
+}

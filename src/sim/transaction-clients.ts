@@ -1,0 +1,124 @@
+/**
+ * The clients of transaction-walk.ts. They read and write single keys and several at once, with and without conditions,
+ * and repeat a transaction under its name through other nodes while its first attempt may still be on its way.
+ */
+
+import { writeAgreed } from "../core/coordinator/agreement.js";
+import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
+import { versionOf } from "../core/coordinator/read-together.js";
+import type { TransactionKey, TransactionWrite, TransactOutcome } from "../core/coordinator/transaction-api.js";
+import { Transactions } from "../core/coordinator/transactions.js";
+import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
+import { BODY_BYTES, ID_BYTES } from "../core/crdt/operation.js";
+import type { Stamp } from "../core/crdt/stamp.js";
+import type { Clock } from "../core/ports.js";
+import type { Condition } from "../core/rpc/agreement-messages.js";
+import { utf8 } from "../util/bytes.js";
+import { below, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
+import type { Operation, TransactionHistory } from "./transaction-history.js";
+import { DEADLINE_MS } from "./walk-node.js";
+
+interface ClientsHost {
+  readonly random: Random;
+  readonly clock: Clock;
+  readonly keys: readonly number[];
+  readonly history: TransactionHistory;
+  /** Brings a request to some node, perhaps late or never. */
+  atSomeNode(begin: (parts: CoordinatorParts) => void): void;
+}
+
+type Versions = ReadonlyMap<number, Stamp>;
+
+const OPERATIONS = 60;
+const SENDS_MAX = 4;
+
+export class TransactionClients {
+  constructor(private readonly host: ClientsHost) {}
+
+  get isDone(): boolean {
+    return this.host.history.operations.length >= OPERATIONS;
+  }
+
+  /** Runs one client, which goes on when it has an answer or has waited for long enough. */
+  run(): void {
+    if (this.isDone) return;
+    const { random, clock, keys } = this.host;
+    let isOver = false;
+    const next = () => {
+      if (!isOver) clock.after(below(random, 10), () => this.run());
+      isOver = true;
+    };
+    clock.after(DEADLINE_MS, next);
+    const some = shuffled(random, keys).slice(0, 1 + below(random, 3));
+    const kind = pick(random, ["read", "read", "blind", "update", "update"]);
+    if (kind === "blind") this.write(some, new Map(), next);
+    else this.read(some, (versions) => (kind === "update" && versions ? this.write(some, versions, next) : next()));
+  }
+
+  read(keys: readonly number[], done: (versions: Versions | undefined) => void): void {
+    const { history } = this.host;
+    const operation = history.begin();
+    this.host.atSomeNode((parts) =>
+      transactionsOf(parts).read({ keys: keys.map(addressOf), deadlineMs: DEADLINE_MS }, (outcome) => {
+        if (!outcome.ok) return done(undefined);
+        const versions = new Map(outcome.views.map((view, index) => [keys[index] as number, versionOf(view)]));
+        for (const [key, { timeUs }] of versions) operation.seen.set(key, timeUs);
+        for (const view of outcome.views) history.onMade(view.contents[0]?.value[0], versionOf(view).timeUs);
+        history.end(operation);
+        done(versions);
+      }),
+    );
+  }
+
+  private write(keys: readonly number[], versions: Versions, done: () => void): void {
+    const { random, history, clock } = this.host;
+    const written = keys.filter((_key, index) => index === 0 || happens(random, 0.6));
+    const operation = history.begin(written);
+    for (const [key, { timeUs }] of versions) operation.seen.set(key, timeUs);
+    const itemOf = (key: number) => ({ ...addressOf(key), condition: conditionOn(versions.get(key)) });
+    const writes = written.map((key) => ({ ...itemOf(key), op: this.opOf(operation) }));
+    const checks = keys.filter((key) => !written.includes(key)).map(itemOf);
+    const id = { id: new Uint8Array(ID_BYTES).fill(operation.serial), body: new Uint8Array(BODY_BYTES) };
+    const call = { id, beganMs: clock.wallMs(), deadlineMs: DEADLINE_MS };
+    let sends = 0;
+    let isOver = false;
+    const onOutcome = (outcome: TransactOutcome) => {
+      if (outcome.ok) {
+        history.onMade(operation.serial, highestTimeUs(outcome.context));
+        history.end(operation);
+      } else if (outcome.failure.mayHaveApplied || (sends > 1 && outcome.failure.kind !== "unmet")) return;
+      else operation.isRefused = true;
+      isOver = true;
+      done();
+    };
+    const send = () => {
+      if (isOver || sends === SENDS_MAX) return;
+      const number = ++sends;
+      const request = { ...call, writes, checks, isFirst: number === 1 };
+      this.host.atSomeNode((parts) =>
+        transactionsOf(parts).transact(request, (outcome) => number === sends && onOutcome(outcome)),
+      );
+      clock.after(pick(random, [20, 300, DEADLINE_MS]), send);
+    };
+    if (keys.length > 1) return send();
+    const single = { ...call, ...(writes[0] as TransactionWrite), context: EMPTY_CONTEXT, level: "QUORUM" } as const;
+    this.host.atSomeNode((parts) => writeAgreed(parts, single, onOutcome));
+  }
+
+  private opOf({ serial }: Operation): TransactionWrite["op"] {
+    if (happens(this.host.random, 0.2)) return { kind: "delete" };
+    return { kind: "put", contentType: "", value: Uint8Array.of(serial), expiresAtMs: undefined };
+  }
+}
+
+function transactionsOf(parts: CoordinatorParts): Transactions {
+  return new Transactions(parts, () => []);
+}
+
+function addressOf(key: number): TransactionKey {
+  return { bucket: "accounts", key: utf8(`${key}`) };
+}
+
+function conditionOn(version: Stamp | undefined): Condition {
+  return version === undefined ? { kind: "always" } : { kind: "unchanged", version };
+}

@@ -1,0 +1,212 @@
+/**
+ * A walk over transactions, single writes and reads of a few agreed cells, with the nodes of agreement-walk.ts.
+ *
+ * Messages are lost, late, or come twice, also the steps of transactions. Nodes die, preferably just after they have sent
+ * a state, which a minority then has. Some come back with a new disk. In the end upkeep must have freed all slots, and the
+ * answers must be strictly serializable (transaction-history.ts).
+ */
+
+import type { Limits } from "../core/config/limits.js";
+import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
+import { agreed } from "../core/crdt/agreed.js";
+import type { Cancel, NodeId } from "../core/ports.js";
+import { ALL_ROWS, stateOfRecord } from "../core/replica/rows.js";
+import type { Entry, Reply, Request } from "../core/rpc/messages.js";
+import { below, fraction, happens, pick, type Random, SeededRandom, shuffled } from "../util/seeded-random.js";
+import { SimClock } from "./clock.js";
+import { TransactionClients } from "./transaction-clients.js";
+import { TransactionHistory } from "./transaction-history.js";
+import { DEADLINE_MS, LIMITS, ringOf, SKEW_MS, type WalkHost, WalkNode } from "./walk-node.js";
+import { WalkStorage } from "./walk-storage.js";
+
+const LATE_MS = [30, 300, 3000];
+const UPKEEP_MS = 400;
+/** After this time without faults, all requests and late messages have ended. */
+const CALM_MS = 12_000;
+
+interface WalkResult {
+  /** Why the walk shows a violation, or undefined if it does not. */
+  readonly fault: string | undefined;
+  /** How many transactions have written several keys. */
+  readonly commits: number;
+}
+
+export function walkTransactions(seed: number): WalkResult {
+  const walk = new TransactionWalk(new SeededRandom(seed));
+  const fault = walk.run();
+  const made = walk.history.operations.filter(({ written, madeUs }) => written.length > 1 && madeUs !== undefined);
+  return { fault, commits: made.length };
+}
+
+class TransactionWalk implements WalkHost {
+  readonly clock = new SimClock();
+  readonly history = new TransactionHistory();
+  readonly ids: readonly NodeId[];
+  readonly keys: readonly number[];
+  readonly ring: WalkHost["ring"];
+  readonly limits: Limits;
+  private readonly nodes = new Map<NodeId, WalkNode>();
+  private readonly flushing = new Set<WalkNode>();
+  /** How often a message is lost, is late, and comes twice. */
+  private mishapRate: number;
+  private crashRate: number;
+  private actors = 0n;
+
+  constructor(readonly random: Random) {
+    this.ids = Array.from({ length: pick(random, [3, 3, 5]) }, (_, index) => `n${index + 1}`);
+    this.keys = Array.from({ length: pick(random, [2, 3, 6]) }, (_, index) => index);
+    this.ring = ringOf(this.ids);
+    this.limits = { ...LIMITS, mintRepeatAfterMs: 20, requestDeadlineMs: pick(random, [50, DEADLINE_MS]) };
+    this.mishapRate = pick(random, [0, 0.01, 0.05]);
+    this.crashRate = pick(random, [0, 0.005, 0.03]);
+    for (const id of this.ids)
+      this.nodes.set(id, new WalkNode(this, id, new WalkStorage(), ++this.actors, this.skewMs(), true, true));
+  }
+
+  get nowMs(): number {
+    return this.clock.wallMs();
+  }
+
+  run(): string | undefined {
+    const clients = new TransactionClients(this);
+    for (const id of this.ids) this.keepUp(id);
+    for (let count = 2 + below(this.random, 4); count > 0; count--) clients.run();
+    while (!clients.isDone) this.runFor(10);
+    this.mishapRate = 0;
+    this.crashRate = 0;
+    for (const node of this.nodes.values()) node.suspected = undefined;
+    this.runFor(CALM_MS);
+    for (const node of this.nodes.values()) for (const id of this.ids) this.sync(node, id, () => {});
+    this.runFor(DEADLINE_MS);
+    if (this.rowsOf("n1").some(({ state }) => agreed.decode(state)?.slot)) return "a lock or record has stayed";
+    let isRead = false;
+    clients.read(this.keys, (versions) => {
+      isRead = versions !== undefined;
+    });
+    this.runFor(DEADLINE_MS);
+    return isRead ? this.history.check() : "the keys cannot be read in the end";
+  }
+
+  nodeOf(id: NodeId): WalkNode {
+    return this.nodes.get(id) as WalkNode;
+  }
+
+  placeOf(id: NodeId): { others: readonly NodeId[] } {
+    return { others: shuffled(this.random, this.ids).filter((other) => other !== id) };
+  }
+
+  later(step: () => void): void {
+    this.clock.after(0, step);
+  }
+
+  after(node: WalkNode, delayMs: number, fn: () => void): Cancel {
+    return this.clock.after(delayMs, () => node.isRunning && fn());
+  }
+
+  atSomeNode(begin: (parts: CoordinatorParts) => void): void {
+    this.travel(() => {
+      const node = this.nodeOf(pick(this.random, this.ids));
+      node.suspected = happens(this.random, 8 * this.mishapRate) ? pick(this.random, this.ids) : undefined;
+      begin(node.parts);
+    });
+  }
+
+  send(
+    from: WalkNode,
+    to: NodeId,
+    request: Request,
+    timeoutMs: number,
+    onReply: (reply: Reply | undefined) => void,
+  ): Cancel {
+    if (!from.isRunning) return () => {};
+    if (request.kind === "merge" && to === from.id) this.history.onDecided((request.entries[0] as Entry).state);
+    let isAnswered = false;
+    const answer = (reply: Reply | undefined) => {
+      if (isAnswered || !from.isRunning) return;
+      isAnswered = true;
+      onReply(reply);
+    };
+    const arrive = () => {
+      // Half of what a dead process has sent never left its machine.
+      if (!from.isRunning && happens(this.random, 0.5)) return;
+      this.nodeOf(to).handle(from.id, request, (reply) => this.travel(() => answer(reply)));
+    };
+    this.travel(arrive);
+    this.clock.after(timeoutMs, () => answer(undefined));
+    const repeatRate = request.kind !== "propose" ? this.mishapRate : request.step && 4 * this.mishapRate;
+    if (happens(this.random, repeatRate ?? 0)) this.clock.after(this.lateMs(), arrive);
+    if (request.kind === "accept" && happens(this.random, this.crashRate))
+      this.after(from, fraction(this.random), () => this.crash(from));
+    return () => {};
+  }
+
+  sync(node: WalkNode, peer: NodeId, onEnd: (end: string) => void): void {
+    this.after(node, 1, () => {
+      node.merge({ entries: this.rowsOf(peer) });
+      node.storage.commit([], () => onEnd("complete"));
+    });
+  }
+
+  private rowsOf(id: NodeId): Entry[] {
+    const rows = this.nodeOf(id).storage.scan(ALL_ROWS.from, ALL_ROWS.to, this.keys.length);
+    return rows.map(({ key, value }) => ({ row: key, state: stateOfRecord(key, value), createdAtUs: 0 }));
+  }
+
+  private travel(arrive: () => void): void {
+    const { random, mishapRate } = this;
+    if (happens(random, mishapRate / 2)) return;
+    this.clock.after(happens(random, mishapRate) ? this.lateMs() : 4 * fraction(random) ** 3, arrive);
+  }
+
+  private lateMs(): number {
+    return fraction(this.random) * pick(this.random, LATE_MS);
+  }
+
+  private skewMs(): number {
+    return (fraction(this.random) - 0.5) * SKEW_MS * 0.9;
+  }
+
+  private runFor(durationMs: number): void {
+    const untilMs = this.clock.nowMs() + durationMs;
+    while (this.clock.nowMs() < untilMs && this.clock.step()) {
+      for (const node of this.nodes.values()) if (node.storage.isBusy && !this.flushing.has(node)) this.flushSoon(node);
+    }
+  }
+
+  private flushSoon(node: WalkNode): void {
+    this.flushing.add(node);
+    this.after(node, fraction(this.random), () => {
+      this.flushing.delete(node);
+      node.storage.flush(1 + below(this.random, 9));
+    });
+  }
+
+  private keepUp(id: NodeId): void {
+    this.clock.after(fraction(this.random) * UPKEEP_MS, () => {
+      const node = this.nodeOf(id);
+      if (node.acceptorStatus.isAdmitted) node.keepUp();
+      else node.join.tick();
+      this.sync(node, pick(this.random, this.ids), () => {});
+      this.keepUp(id);
+    });
+  }
+
+  /** Only one node at a time has lost its disk. */
+  private crash(node: WalkNode): void {
+    const { id } = node;
+    const isWhole = [...this.nodes.values()].every(({ acceptorStatus }) => acceptorStatus.isAdmitted);
+    const isWiped = isWhole && happens(this.random, 0.2);
+    const lastStamp = node.tick(0);
+    node.isRunning = false;
+    node.storage.crash();
+    const storage = isWiped ? new WalkStorage() : node.storage;
+    const next = new WalkNode(this, id, storage, isWiped ? ++this.actors : node.actor, this.skewMs(), !isWiped, false);
+    // A real node keeps a bound of its stamps on its disk.
+    next.parts.hybridClock.observe(lastStamp);
+    this.nodes.set(id, next);
+    if (!isWiped) return;
+    for (const other of this.ids) next.merge({ entries: this.rowsOf(other) });
+    next.hasRows = true;
+    storage.flush(Number.POSITIVE_INFINITY);
+  }
+}

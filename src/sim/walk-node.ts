@@ -1,0 +1,242 @@
+/**
+ * A node of the walks (agreement-walk.ts, transaction-walk.ts): the coordinator, proposer and acceptor of production, with
+ * stand-ins for all that is around them.
+ */
+
+import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
+import { AgreedCells } from "../core/coordinator/agreed-cells.js";
+import { settle } from "../core/coordinator/agreement.js";
+import { BackupHold } from "../core/coordinator/backup-hold.js";
+import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
+import { quorumOf } from "../core/coordinator/quorum.js";
+import { type AnyLattice, latticeNamed } from "../core/crdt/registry.js";
+import type { Stamp } from "../core/crdt/stamp.js";
+import type { Cancel, NodeId, World } from "../core/ports.js";
+import { AgreementJoin } from "../core/repair/agreement-join.js";
+import { Acceptor, ALL_AGREEMENTS } from "../core/replica/acceptor.js";
+import { AcceptorStatus } from "../core/replica/acceptor-status.js";
+import { encodeRecord, stateOfRecord } from "../core/replica/rows.js";
+import type { Merge, Reply, Request } from "../core/rpc/messages.js";
+import { assert } from "../util/assert.js";
+import { happens, type Random } from "../util/seeded-random.js";
+import { SimMeter } from "./meter.js";
+import type { WalkStorage } from "./walk-storage.js";
+
+const YES = () => true;
+const AGREED = latticeNamed("agreed") as AnyLattice;
+export const SKEW_MS = 10;
+export const LIMITS: Limits = { ...DEFAULT_LIMITS, clockSkewMsMax: SKEW_MS, idKeptMs: 1e9, keptIdsMax: 1000 };
+export const DEADLINE_MS = 1000;
+const FLOOR_AGE_MS = 30;
+
+/** A ring in which all nodes own everything. */
+export function ringOf(ids: readonly NodeId[]) {
+  return {
+    partitions: 1,
+    placements: 1,
+    placementOf: () => 0,
+    datacenterOf: () => "dc1",
+    step: 1,
+    topology: { aboveUs: 0 },
+    writeOwnerSetsOf: () => [ids],
+    ownersOf: () => ids,
+    readOwnersOf: () => ids,
+    ownedBy: () => [0],
+    hintCandidates: () => [],
+  };
+}
+
+/** The walk, which decides when messages arrive and timers fire. */
+export interface WalkHost {
+  readonly ids: readonly NodeId[];
+  readonly ring: ReturnType<typeof ringOf>;
+  readonly limits: Limits;
+  readonly random: Random;
+  readonly nowMs: number;
+  nodeOf(id: NodeId): WalkNode;
+  placeOf(id: NodeId): { others: readonly NodeId[] };
+  later(step: () => void): void;
+  after(node: WalkNode, delayMs: number, fn: () => void): Cancel;
+  send(
+    from: WalkNode,
+    to: NodeId,
+    request: Request,
+    timeoutMs: number,
+    onReply: (reply: Reply | undefined) => void,
+  ): Cancel;
+  /** Takes all decided states of a peer, as a whole run of anti-entropy does. */
+  sync(node: WalkNode, peer: NodeId, onEnd: (end: string) => void): void;
+}
+
+/** One process of a node. */
+export class WalkNode {
+  readonly acceptor: Acceptor;
+  readonly acceptorStatus: AcceptorStatus;
+  readonly join: AgreementJoin;
+  readonly cells: AgreedCells;
+  readonly parts: CoordinatorParts;
+  isRunning = true;
+  /** The node that this one takes for down, so that their changes of the cell queue at different owners. */
+  suspected: NodeId | undefined;
+  private lastUs = 0;
+
+  constructor(
+    private readonly walk: WalkHost,
+    readonly id: NodeId,
+    readonly storage: WalkStorage,
+    readonly actor: bigint,
+    /** By how much the node's clock is ahead. */
+    readonly skewMs: number,
+    /** Whether the node has all rows; a new disk has none. */
+    public hasRows: boolean,
+    isFirstStore: boolean,
+  ) {
+    const { others } = walk.placeOf(id);
+    const meter = new SimMeter();
+    const log = { info: () => {}, warn: () => {} };
+    const clock = {
+      nowMs: () => walk.nowMs,
+      wallMs: () => this.wallMs,
+      after: (delayMs: number, fn: () => void) => walk.after(this, delayMs, fn),
+    };
+    const entryAges = this.newEntryAges();
+    const hybridClock = this.newHybridClock();
+    const world = { clock, meter, log, storage } as unknown as World;
+    this.acceptorStatus = new AcceptorStatus(world, () => actor, hasRows);
+    const isReady = () => this.hasRows;
+    this.acceptor = new Acceptor({
+      world,
+      hybridClock,
+      entryAges,
+      latticeOf: () => AGREED,
+      bucketRefusal: () => undefined,
+      replica: { isOwnAndReady: isReady, countsForWrites: isReady, hasRoomFor: YES, onDamaged: () => {} },
+      isAdmitted: () => this.acceptorStatus.isAdmitted,
+      isConfirmed: () => true,
+    });
+    const call = (to: NodeId, request: Request, timeoutMs: number, onReply: (reply: Reply | undefined) => void) =>
+      walk.send(this, to, request, timeoutMs, onReply);
+    this.parts = {
+      self: id,
+      clock,
+      meter,
+      limits: walk.limits,
+      hybridClock,
+      entryAges,
+      call,
+      ring: walk.ring,
+      latticeOf: () => AGREED,
+      isBeforeAgreement: () => false,
+      canAgree: () => true,
+      later: (step: () => void) => walk.later(step),
+      isAlive: (node: NodeId) => node !== this.suspected,
+      latencies: { onChosen: () => {}, usualMs: () => 10, isAvoided: () => happens(walk.random, 0.5) },
+      budget: { earn: () => {}, spend: () => true, canSpend: true },
+      refusal: () => undefined,
+      stampRefusal: () => undefined,
+      stepOf: () => walk.ring.step,
+      lostData: { covers: () => false },
+      bucketRefusal: () => undefined,
+      backupHold: new BackupHold(clock),
+      completing: new Set(),
+      clockSpreadMs: () => 0,
+      hasClockJumpedSince: () => false,
+    } as unknown as CoordinatorParts;
+    this.cells = new AgreedCells({ ...this.parts, random: walk.random });
+    const joinParts = {
+      clock: { ...clock, after: () => () => {} },
+      limits: LIMITS,
+      log,
+      rpc: { call },
+      ring: { ...walk.ring, self: id },
+      storage,
+      entryAges,
+      acceptor: this.acceptor,
+      acceptorStatus: this.acceptorStatus,
+      isAlive: () => true,
+      canAgree: () => true,
+      isFirstStore: () => isFirstStore,
+      incarnationsWith: (peer: NodeId) => `${actor} ${walk.nodeOf(peer).actor}`,
+      antiEntropy: { run: ({ peer }: { peer: NodeId }, onEnd: (end: string) => void) => walk.sync(this, peer, onEnd) },
+      readiness: {
+        rebuilding: 0,
+        isCovered: (_placement: number, _partition: number, { synced, ready }: Record<string, ReadonlySet<NodeId>>) => {
+          const needed = walk.ids.length - quorumOf(walk.ids.length) + 1;
+          return others.every((other) => synced?.has(other)) || (ready?.size ?? 0) >= Math.min(needed, others.length);
+        },
+      },
+    };
+    this.join = new AgreementJoin(joinParts as never, others, () => actor, YES);
+  }
+
+  /** What stands in for the ages of entries, by this node's clock. */
+  private newEntryAges() {
+    return {
+      nowUs: () => Math.floor(this.wallMs * 1000),
+      isClockOff: false,
+      wallMs: () => this.wallMs,
+      get passedMs() {
+        return this.wallMs() - 2 * SKEW_MS;
+      },
+    };
+  }
+
+  /** What stands in for the hybrid clock. */
+  private newHybridClock() {
+    return {
+      nowMs: () => this.wallMs,
+      observe: (stamp: Stamp | undefined) => {
+        this.lastUs = Math.max(this.lastUs, stamp?.timeUs ?? 0);
+      },
+      latestSaneUs: () => (this.wallMs + SKEW_MS) * 1000,
+      wasAheadSince: () => false,
+      tick: (aboveUs: number, onStamp: (stamp: Stamp) => void) => onStamp(this.tick(aboveUs)),
+    };
+  }
+
+  private get wallMs(): number {
+    return this.walk.nowMs + this.skewMs;
+  }
+
+  tick(aboveUs: number): Stamp {
+    this.lastUs = Math.max(this.lastUs + 1, aboveUs + 1, Math.floor(this.wallMs * 1000));
+    return { timeUs: this.lastUs, actor: this.actor };
+  }
+
+  handle(from: NodeId, request: Request, reply: (reply: Reply) => void): void {
+    switch (request.kind) {
+      case "prepare":
+        return this.acceptor.prepare(request, (answers) => reply({ kind: "agreement-reply", answers }));
+      case "accept":
+        return this.acceptor.accept(request, (answers) => reply({ kind: "agreement-reply", answers }));
+      case "propose":
+        return this.cells.propose(request, reply);
+      case "agreement-records":
+        return this.join.onRequest(from, request, reply);
+      case "merge":
+        return this.merge(request);
+      default:
+        assert(false, "no other message is sent here");
+    }
+  }
+
+  /** Merges entries into the rows, as a replica does. */
+  merge({ entries }: Pick<Merge, "entries">): void {
+    for (const { row, state } of entries) {
+      const record = this.storage.latest(row);
+      const before = record === undefined ? undefined : AGREED.decode(stateOfRecord(row, record));
+      const after = AGREED.merge(before, AGREED.decode(state));
+      if (after !== before) {
+        this.storage.commit([{ key: row, value: encodeRecord(row, AGREED.encode(after)) }], () => {});
+      }
+    }
+  }
+
+  /** Does the upkeep of the Paxos records as production does, but sooner. */
+  keepUp(): void {
+    const { acceptor, storage, cells } = this;
+    acceptor.raiseFloor(Math.floor((this.wallMs - 2 * SKEW_MS - FLOOR_AGE_MS) * 1000), () => {});
+    const keys = storage.scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 10).map(({ key }) => key);
+    for (const row of acceptor.prune(keys)) settle(this.parts, cells, row, DEADLINE_MS);
+  }
+}
