@@ -12,8 +12,13 @@ import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../src/core/crdt/lattice.js";
 import { ALL_ROWS, keyOfRow, stateOfRecord } from "../../../src/core/replica/rows.js";
+import type { Step } from "../../../src/core/rpc/agreement-messages.js";
+import { readMessage } from "../../../src/core/rpc/codec.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { textOf, utf8 } from "../../../src/util/bytes.js";
+import { Reader, textOf, utf8 } from "../../../src/util/bytes.js";
+
+/** The bytes of a frame before its message. */
+const HEADER_BYTES = 12;
 
 export const BUCKET = "accounts";
 export const QUORUM = { level: "QUORUM", deadlineMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
@@ -43,6 +48,24 @@ export class TransactionCluster extends SimCluster {
 
   begin(at: string, request: Partial<TransactRequest>, done: (outcome: TransactOutcome) => void = () => {}): void {
     this.member(at).transact({ writes: [], checks: [], deadlineMs: 2000, ...request }, done);
+  }
+
+  /** Kills the coordinator of a transaction as it sends the first step of this kind. It must own no keys. */
+  abandon(at: string, before: Step["kind"], request: Partial<TransactRequest>): void {
+    const { network } = this;
+    const depart = network.depart.bind(network);
+    let isReached = false;
+    network.depart = (from, to, frames) => {
+      const messages = frames.map((frame) => readMessage(new Reader(frame.subarray(HEADER_BYTES))));
+      if (messages.some((message) => message.kind === "propose" && message.step?.kind === before)) isReached = true;
+      else depart(from, to, frames);
+    };
+    this.begin(at, request);
+    this.runUntil(() => isReached);
+    network.depart = depart;
+    this.crash(at);
+    this.start(at);
+    this.run(100);
   }
 
   transact(at: string, request: Partial<TransactRequest>): TransactOutcome {

@@ -263,6 +263,19 @@ describe("format 4", () => {
     });
   }
 
+  test("transactions raise it to 5, also in a store that is restored", async () => {
+    const [dir, restored] = [await filled(1), temporaryFolder()];
+    await using(dir, (storage) =>
+      write(storage, [...new RequiredAbilities(storage, () => {}).writesFor("transactions")]),
+    );
+    await requireClear(dir);
+    assert.deepEqual(await describeStore(dir), [{ format: 5, pageBytes: 8192 }, ["clear", "transactions"], []]);
+    const backup = fileOf(temporaryFolder());
+    copyChanges(fileOf(dir), [], backup);
+    copyState([backup], fileOf(restored));
+    assert.equal(headerOf(restored).format, 5);
+  });
+
   test("a rebuild keeps it although the note is lost", async () => {
     const dir = await filled(1);
     await requireClear(dir);

@@ -1,0 +1,146 @@
+/** Defects of transactions: each lacks one guard. */
+
+import type { DirectedMutant, Mutant } from "./mutant.js";
+
+const STEPS = "core/coordinator/transaction-change.js";
+const FINISH = "core/coordinator/transaction-finish.js";
+const COORDINATOR = "core/coordinator/transaction.js";
+const JUDGE = "core/coordinator/agreed-change.js";
+const RULES = "core/coordinator/agreed-rules.js";
+const SINGLE = "core/coordinator/agreement.js";
+
+/** The walk over transactions (src/sim/transaction-walk.ts) must kill these. */
+export const WALKED_MUTANTS: readonly Mutant[] = [
+  {
+    name: "checks-are-not-locked",
+    defect: "a key that is only checked gets no lock",
+    edits: [
+      {
+        file: STEPS,
+        find: "const { first, since, patienceMs } = step;",
+        replace: 'if (op === undefined) return unchanged("done"); const { first, since, patienceMs } = step;',
+      },
+    ],
+  },
+  {
+    name: "writes-pass-locks",
+    defect: "a single write does not wait for a lock",
+    edits: [{ file: JUDGE, find: 'return same("locked");', replace: ";" }],
+  },
+  {
+    name: "reads-pass-locks",
+    defect: "a read answers the value below a lock",
+    edits: [{ file: SINGLE, find: "return this.waitFor(slot);", replace: ";" }],
+  },
+  {
+    name: "writes-drop-records",
+    defect: "a single write of the first key loses the record of a commit",
+    edits: [{ file: RULES, find: "...content,", replace: "...content, slot: undefined," }],
+  },
+  {
+    name: "no-bar",
+    defect: "an attempt can commit after its locks were dropped",
+    edits: [{ file: STEPS, find: " || isBarred(cell, attempt)", replace: "" }],
+  },
+  {
+    name: "resolves-any-lock",
+    defect: "a late step resolves the lock of another attempt",
+    edits: [
+      {
+        file: STEPS,
+        find: "const own = slotOf(",
+        replace: 'const own = step.kind === "resolve" ? cell.slot : slotOf(',
+      },
+    ],
+  },
+  {
+    name: "clears-too-early",
+    defect: "a record is cleared although a lock may be left",
+    edits: [{ file: FINISH, find: "return end(unresolved);", replace: ";" }],
+  },
+  {
+    name: "no-names",
+    defect: "a decision does not look for the name of its call",
+    edits: [{ file: STEPS, find: 'return { kind: "same", ...earlier };', replace: ";" }],
+  },
+  {
+    name: "repetition-keeps-its-locks",
+    defect: "a repeated call takes the commit of an earlier attempt for its own",
+    edits: [{ file: COORDINATOR, find: " && compareStamps(end.version ?? NO_VERSION, version) === 0", replace: "" }],
+  },
+  {
+    name: "one-round-of-reads",
+    defect: "several keys are read only once",
+    edits: [{ file: "core/coordinator/read-together.js", find: "views.length <= 1", replace: "true" }],
+  },
+  {
+    name: "upkeep-ignores-slots",
+    defect: "nothing finds the slots that nobody meets",
+    edits: [{ file: "core/replica/acceptor.js", find: "inRow?.slot !== undefined", replace: "false" }],
+  },
+  {
+    name: "silence-means-abort",
+    defect: "locks are dropped when the decision has no answer",
+    edits: [
+      {
+        file: COORDINATOR,
+        find: "this.giveUp(attempt, end.failure);",
+        replace: "{ this.dropLocks(attempt); this.done(unknown(end.failure)); }",
+      },
+    ],
+  },
+  {
+    name: "locks-below-the-version",
+    defect: "a late lock is taken although its key has a later version",
+    edits: [
+      {
+        file: STEPS,
+        find: "const obstacle = obstacleTo(cell, request, step.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    const room",
+        replace:
+          "const obstacle = obstacleTo(cell, { ...request, op: undefined }, step.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    const room",
+      },
+    ],
+  },
+];
+
+/** Walks meet these seldom or never. */
+export const DIRECTED_MUTANTS: readonly DirectedMutant[] = [
+  {
+    name: "refusal-is-not-noted",
+    defect: "a call can commit after its client was told of a refusal",
+    killedBy: ["core/coordinator/transactions.test", "a late first attempt"],
+    edits: [{ file: STEPS, find: "!step.refuses", replace: "true" }],
+  },
+  {
+    name: "no-age-limit",
+    defect: "a call commits although its name may be forgotten",
+    killedBy: ["core/coordinator/transactions.test", "may be forgotten"],
+    edits: [{ file: STEPS, find: "nowMs > beganMs + TRANSACTION_AGE_MS_MAX", replace: "false" }],
+  },
+  {
+    name: "slots-are-collected",
+    defect: "a tombstone with a slot counts as dead",
+    killedBy: ["core/crdt/agreed.test", "keep a tombstone"],
+    edits: [{ file: "core/crdt/agreed.js", find: " || state.slot !== undefined", replace: "" }],
+  },
+  {
+    name: "lost-means-aborted",
+    defect: "a first key that is lost gives a verdict",
+    killedBy: ["core/coordinator/transaction-faults.test", "may be lost"],
+    edits: [{ file: FINISH, find: "parts.lostData.covers(() => first)", replace: "false" }],
+  },
+  {
+    name: "feeds-show-locks",
+    defect: "a feed reports keys whose values have not changed",
+    killedBy: ["core/coordinator/transaction-faults.test", "a feed has"],
+    edits: [
+      { file: "core/replica/journals.js", find: "!isOnlyTransactionStep(this.parts.storage, change)", replace: "true" },
+    ],
+  },
+  {
+    name: "stops-with-locks",
+    defect: "a node stops before its transactions have freed their keys",
+    killedBy: ["core/coordinator/transaction-faults.test", "stops in order"],
+    edits: [{ file: "core/node/drain.js", find: "transactions.isIdle", replace: "true" }],
+  },
+];
