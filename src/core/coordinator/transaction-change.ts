@@ -39,7 +39,10 @@ export function judgeStep(cell: Agreed, request: StepRequest, step: Step, moment
       return own?.kind === "record" ? unchanged("done", own.attempt) : bar(cell, request, step, moment);
     case "resolve": {
       if (own?.kind !== "lock") return unchanged("done");
-      const resolved = step.isCommitted && own.op !== undefined ? written(cell, own.op, own.attempt, own.fence) : cell;
+      // A bar of 0 stops nothing. It tells a replica that has missed the lock that this state is no news for its feed.
+      const dropped = { ...cell, barredUs: cell.barredUs ?? 0 };
+      const resolved =
+        step.isCommitted && own.op !== undefined ? written(cell, own.op, own.attempt, own.fence) : dropped;
       return changed({ ...resolved, slot: undefined }, moment);
     }
     case "clear":

@@ -13,8 +13,7 @@ import { stateOfRecord } from "./rows.js";
 /** Whether a write concerns a transaction, and has the version that its row has already. */
 export function isOnlyTransactionStep(storage: Pick<Storage, "latest">, change: RecordChange): boolean {
   const { row, after } = change;
-  if (after?.[0] !== agreed.tag || !(hasTransactionFields(after) || hasTransactionFields(change.before())))
-    return false;
+  if (after === undefined || !abilitiesToRead(after, 0).includes("transactions")) return false;
   try {
     const record = storage.latest(row);
     return compareStamps(versionIn(after), versionIn(record && stateOfRecord(row, record))) === 0;
@@ -22,10 +21,6 @@ export function isOnlyTransactionStep(storage: Pick<Storage, "latest">, change: 
     if (error instanceof StorageDamage || error instanceof MalformedBytes) return false;
     throw error;
   }
-}
-
-function hasTransactionFields(state: Uint8Array | undefined): boolean {
-  return state !== undefined && abilitiesToRead(state, 0).includes("transactions");
 }
 
 function versionIn(state: Uint8Array | undefined): Stamp {

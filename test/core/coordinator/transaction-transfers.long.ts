@@ -78,7 +78,7 @@ for (let seed = 1; seed <= 3; seed++) {
     assert.ok(log?.state);
     const layout = layoutFor(cluster.config, cluster.layout, { members: ["n1", "n2", "n4", "n5"] });
     assert.ok(layout);
-    log.propose({ kind: "plan", layout }, log.state.revision, "operator", () => {});
+    log.propose({ kind: "plan", layout, dead: [] }, log.state.revision, "operator", () => {});
     cluster.runUntil(() => cluster.topology.phase !== "stable");
     disturb(cluster, random, 6);
     cluster.runUntil(() => cluster.topology.phase === "stable" && !cluster.members.includes("n3"), 300_000);
