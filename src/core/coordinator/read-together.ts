@@ -6,7 +6,6 @@
  * next rounds. The locks only keep writers away, and the result does not rely on them.
  */
 
-import { bytesToMapKey } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import type { RequestTime } from "../../util/request-time.js";
 import { DEFAULT_HEDGE } from "../config/cluster.js";
@@ -17,17 +16,21 @@ import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Step } from "../rpc/agreement-messages.js";
 import type { ReadOutcome } from "./coordinator.js";
 import { read } from "./read.js";
+import type { Item } from "./transaction.js";
+import type { ReadTogetherOutcome } from "./transaction-api.js";
 import {
   type Attempt,
+  awaitOlder,
   beginAttempt,
+  blockerIn,
+  CONTENDED,
   dropLocks,
-  failedWith,
-  type Item,
+  inTurn,
   PATIENCE_MS,
+  type SlotEnd,
   sendWhenFree,
   type TransactionParts,
-} from "./transaction.js";
-import type { ReadTogetherOutcome } from "./transaction-api.js";
+} from "./transaction-attempt.js";
 
 export type LocatedKey = Pick<Item, "address" | "row">;
 type Done = (outcome: ReadTogetherOutcome) => void;
@@ -38,6 +41,7 @@ const ROUNDS_MAX = 3;
 export class ReadTogether {
   /** The version of the first attempt to lock the keys. */
   private since: Stamp | undefined;
+  private patienceMs = PATIENCE_MS;
 
   constructor(
     private readonly parts: TransactionParts,
@@ -48,7 +52,9 @@ export class ReadTogether {
   /** `done` is called exactly once. */
   begin(done: Done): void {
     this.readRounds(ROUNDS_MAX, undefined, (outcome) =>
-      outcome === undefined ? this.readLocked(done) : done(outcome),
+      outcome === undefined
+        ? inTurn(this.parts, this.keys, this.time, (end) => this.readLocked(end), done)
+        : done(outcome),
     );
   }
 
@@ -72,7 +78,7 @@ export class ReadTogether {
         if (failed !== undefined) return done(failed);
         const views = outcomes.flatMap((outcome) => (outcome.ok ? outcome.view : []));
         if (views.length <= 1 || haveSameVersions(views, before)) done({ ok: true, views });
-        else if (this.time.remainingMs <= 1) done(failedWith("timeout", "others changed these keys all the time"));
+        else if (this.time.remainingMs <= 1) done(CONTENDED);
         else if (rounds > 1) this.readRounds(rounds - 1, views, done);
         else done();
       },
@@ -81,26 +87,31 @@ export class ReadTogether {
 
   private readLocked(done: Done): void {
     const { parts, time } = this;
-    const keys = [...new Map(this.keys.map((key) => [bytesToMapKey(key.row), key])).values()];
-    const onLocked = (attempt: Attempt) =>
-      this.readRounds(ROUNDS_MAX, undefined, (outcome) => {
-        dropLocks(parts, attempt, keys);
-        if (outcome === undefined) this.readLocked(done);
-        else done(outcome);
-      });
-    const lockAll = (attempt: Attempt) => {
-      this.since ??= attempt.version;
-      const { since } = this;
-      const beganMs = Math.floor(parts.hybridClock.nowMs());
-      const patienceMs = Math.max(PATIENCE_MS, Math.ceil(time.elapsedMs));
-      const lock = ({ row }: LocatedKey, onEnd: (end: unknown) => void) => {
-        // This attempt never commits, so each key can give the verdict on its own lock.
-        const step: Step = { kind: "lock", first: row, beganMs, since, patienceMs };
-        sendWhenFree(parts, { row, attempt: attempt.version, step }, since, time, onEnd);
+    const onLocks = (attempt: Attempt, locks: readonly SlotEnd[]) => {
+      const end = (outcome?: ReadTogetherOutcome) => {
+        dropLocks(parts, attempt, locks);
+        if (outcome !== undefined) done(outcome);
+        else
+          awaitOlder(parts, locks, time, (failure) => (failure ? done({ ok: false, failure }) : this.readLocked(done)));
       };
-      each(keys, lock, () => onLocked(attempt));
+      if (locks.some(blockerIn)) return end();
+      // If these rounds fail too, they may need longer than writers wait.
+      this.patienceMs += PATIENCE_MS;
+      this.readRounds(ROUNDS_MAX, undefined, end);
     };
-    beginAttempt(parts, 0, time, lockAll, done);
+    beginAttempt(parts, 0, time, (attempt) => this.lock(attempt, (locks) => onLocks(attempt, locks)), done);
+  }
+
+  private lock({ version }: Attempt, done: (locks: SlotEnd[]) => void): void {
+    this.since ??= version;
+    const { parts, time, since } = this;
+    const beganMs = Math.floor(parts.hybridClock.nowMs());
+    const lockOne = ({ row }: LocatedKey, onEnd: (end: SlotEnd) => void) => {
+      // This attempt never commits, so each key can give the verdict on its own lock.
+      const step: Step = { kind: "lock", first: row, beganMs, since, patienceMs: this.patienceMs };
+      sendWhenFree(parts, { row, attempt: version, step }, since, time, onEnd);
+    };
+    each(this.keys, lockOne, done);
   }
 }
 

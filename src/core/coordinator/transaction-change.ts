@@ -11,7 +11,7 @@
  */
 
 import { unreachable } from "../../util/assert.js";
-import { NO_BYTES } from "../../util/bytes.js";
+import { equalBytes, NO_BYTES } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import { type Agreed, NO_VERSION } from "../crdt/agreed.js";
 import { type KnownChanges, NO_CHANGES } from "../crdt/known-changes.js";
@@ -22,7 +22,7 @@ import { skewMsMax } from "../replica/entry-age.js";
 import type { AgreedRequest, Step } from "../rpc/agreement-messages.js";
 import { type Answer, holds, type Judgement, type JudgingContext, OLD_IDS_MAX, written } from "./agreed-rules.js";
 
-type StepRequest = AgreedRequest & { readonly version: Stamp };
+type StepRequest = AgreedRequest & { readonly row: Uint8Array; readonly version: Stamp };
 type StepOf<Kind extends Step["kind"]> = Extract<Step, { kind: Kind }>;
 
 /** The share of the largest message that a value and a waiting value may fill. The rest is for ids and names. */
@@ -62,6 +62,7 @@ function lock(cell: Agreed, request: StepRequest, step: StepOf<"lock">, moment: 
   const { version: attempt, op, fence = 0 } = request;
   const obstacle = obstacleTo(cell, request, step.beganMs, moment);
   if (obstacle !== undefined) return unchanged(obstacle);
+  if (equalBytes(request.row, step.first) && isBarred(cell, attempt)) return unchanged("barred");
   const roomBytes = Math.min(moment.limits.frameBytesMax, moment.limits.peerQueueBytesMax) * VALUES_SHARE_MAX;
   if (op?.kind === "put" && cell.value.length + op.value.length > roomBytes) return unchanged("too-large");
   const { first, since, patienceMs } = step;
@@ -100,7 +101,10 @@ function obstacleTo(
 
 /** The verdict on an attempt without a record: it can never commit from now on. The answer is about its whole call. */
 function bar(cell: Agreed, { version, id }: StepRequest, step: StepOf<"verdict">, moment: JudgingContext): Judgement {
-  const barred = isBarred(cell, version) ? cell : { ...cell, barredUs: version.timeUs };
+  const slot = slotOf(cell, version) === undefined ? cell.slot : undefined;
+  const barred = isBarred(cell, version)
+    ? cell
+    : { ...cell, slot, barredUs: Math.max(cell.barredUs ?? 0, version.timeUs) };
   const answerWith = (state: Agreed, status: Answer["status"], made = NO_VERSION): Judgement =>
     state === cell ? unchanged(status, made) : { ...changed(state, moment), answer: { status, version: made } };
   if (id === undefined) return answerWith(barred, "barred");
@@ -113,8 +117,12 @@ function bar(cell: Agreed, { version, id }: StepRequest, step: StepOf<"verdict">
   return calls === undefined ? answerWith(barred, "too-many-ids") : answerWith({ ...barred, calls }, "call-refused");
 }
 
-function isBarred({ barredUs = 0 }: Agreed, attempt: Stamp): boolean {
-  return attempt.timeUs <= barredUs;
+/**
+ * A verdict bars all earlier attempts too, but for one that has locked its first key. That one had no verdict yet, since a
+ * verdict removes this lock and the bar keeps it from coming back.
+ */
+function isBarred(cell: Agreed, attempt: Stamp): boolean {
+  return attempt.timeUs <= (cell.barredUs ?? 0) && slotOf(cell, attempt) === undefined;
 }
 
 function isTooOld(beganMs: number, { nowMs }: JudgingContext): boolean {

@@ -10,7 +10,7 @@ import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import { type CoordinatorParts, type Failure, failureBeforeSending } from "./coordinator.js";
 import type { ProposalEnd } from "./forwarded-proposal.js";
 import { slotOf } from "./transaction-change.js";
-import { failureIn, sendStep } from "./transaction-step.js";
+import { failureIn, PLAIN_VERDICT, sendStep } from "./transaction-step.js";
 
 type OnEnd = (failure: Failure | undefined) => void;
 
@@ -18,6 +18,8 @@ type OnEnd = (failure: Failure | undefined) => void;
 const RECORD_PATIENCE_MS = 50;
 /** The longest pause between two looks at a slot. */
 const PAUSE_MS_MAX = 50;
+/** A writer that has tried for so long finishes younger transactions at once, so that the oldest one gets through. */
+const STARVING_MS = 100;
 
 export const OUTCOME_LOST: Failure = failureBeforeSending(
   "data-lost",
@@ -77,7 +79,7 @@ function finishLock(
   // A first key that is lost looks like one at which nothing has committed. A loss may also become known meanwhile.
   const isLost = () => parts.lostData.covers(() => first);
   if (isLost()) return done(OUTCOME_LOST);
-  sendStep(parts, { row: first, attempt, step: { kind: "verdict", beganMs: 0, refuses: false } }, time, (verdict) => {
+  sendStep(parts, { row: first, attempt, step: PLAIN_VERDICT }, time, (verdict) => {
     if ("failure" in verdict) return done(verdict.failure);
     if (isLost()) return done(OUTCOME_LOST);
     const record = slotOf(verdict.state, attempt);
@@ -103,9 +105,6 @@ function nameOf({ timeUs, actor }: Stamp): string {
 
 /**
  * The wait of one request for the slot of one row.
- *
- * A writer waits only for older transactions, and finishes younger ones at once. So there is no deadlock, and the oldest
- * one gets through (wound-wait: Rosenkrantz, Stearns and Lewis 1978).
  */
 export class SlotWaiter {
   private attempt: Stamp | undefined;
@@ -131,7 +130,7 @@ export class SlotWaiter {
       this.metAtMs = time.elapsedMs;
     }
     const waitedMs = time.elapsedMs - this.metAtMs;
-    const pauseMs = Math.min(1 + waitedMs / 2, PAUSE_MS_MAX);
+    const pauseMs = Math.min(1 + waitedMs / 4, PAUSE_MS_MAX);
     if (time.remainingMs <= 2 * pauseMs) {
       done(failureBeforeSending("timeout", "QUORUM", "a transaction had this key locked until the timeout"));
     } else if (this.isDue(slot, waitedMs)) {
@@ -140,10 +139,13 @@ export class SlotWaiter {
   }
 
   private isDue(slot: Slot, waitedMs: number): boolean {
+    const nowMs = this.parts.hybridClock.nowMs();
     // The attempt may have been stamped by a clock that is ahead.
-    const ageMs = Math.max(waitedMs, this.parts.hybridClock.nowMs() - slot.attempt.timeUs / 1000);
+    const ageMs = Math.max(waitedMs, nowMs - slot.attempt.timeUs / 1000);
     if (slot.kind === "record") return ageMs >= RECORD_PATIENCE_MS && !this.parts.completing.has(nameOf(slot.attempt));
-    return ageMs >= slot.patienceMs || (this.since !== undefined && compareStamps(this.since, slot.since) < 0);
+    const { since } = this;
+    const isStarving = since !== undefined && nowMs - since.timeUs / 1000 >= STARVING_MS;
+    return ageMs >= slot.patienceMs || (isStarving && compareStamps(since, slot.since) < 0);
   }
 }
 

@@ -18,6 +18,9 @@ export interface StepOrder {
 /** The pause before a step that has failed is sent again. */
 const RETRY_MS = 50;
 
+/** Asks about one attempt, and not about its call. */
+export const PLAIN_VERDICT: Step = { kind: "verdict", beganMs: 0, refuses: false };
+
 export const HELD: Failure = failureBeforeSending(
   "unavailable",
   "QUORUM",

@@ -20,17 +20,23 @@ import { TRANSACTION_AGE_MS_MAX } from "../crdt/slot.js";
 import { compareStamps, type Stamp, writeStamp } from "../crdt/stamp.js";
 import type { AgreedRequest, Step } from "../rpc/agreement-messages.js";
 import { REFUSAL_DETAILS, unmetText, type Versioned } from "./agreed-rules.js";
-import {
-  type CoordinatorParts,
-  type Failed,
-  type Failure,
-  type FailureKind,
-  failureBeforeSending,
-} from "./coordinator.js";
+import type { Failed, Failure, FailureKind } from "./coordinator.js";
 import type { ProposalEnd } from "./forwarded-proposal.js";
 import type { FailedItem, TransactionKey, TransactOutcome, TransactRequest } from "./transaction-api.js";
-import { cleanupTime, complete, resolve, SlotWaiter } from "./transaction-finish.js";
-import { failureIn, HELD, type StepOrder, sendStep } from "./transaction-step.js";
+import {
+  type Attempt,
+  awaitOlder,
+  beginAttempt,
+  CONTENDED,
+  dropLocks,
+  failedWith,
+  PATIENCE_MS,
+  type SlotEnd,
+  sendWhenFree,
+  type TransactionParts,
+} from "./transaction-attempt.js";
+import { cleanupTime, complete } from "./transaction-finish.js";
+import { failureIn, type StepOrder, sendStep } from "./transaction-step.js";
 
 /** A write or a check. */
 export interface Item extends Pick<FailedItem, "list" | "index"> {
@@ -47,22 +53,10 @@ interface Call extends Pick<TransactRequest, "id" | "isFirst"> {
   readonly time: RequestTime;
 }
 
-export interface Attempt {
-  readonly version: Stamp;
-  /** To be called once, when the attempt sends no more steps. */
-  readonly onEnd: () => void;
-}
-
-export interface TransactionParts extends CoordinatorParts {
-  /** The attempts of this node that may still send steps. */
-  readonly attempts: Set<Attempt>;
-}
-
 /** The answer to the lock or the decision of an item. */
-type ItemEnd = ProposalEnd & { readonly item: Item };
+type ItemEnd = SlotEnd & { readonly item: Item };
 
-/** For how long others wait for the lock of a first attempt, and for that of any. */
-export const PATIENCE_MS = 500;
+/** The longest time for which a slow transaction asks others to wait. */
 const PATIENCE_MS_MAX = 16_000;
 
 /** The answers after which another attempt would fare no better. */
@@ -87,6 +81,8 @@ export class Transaction {
   private since = NO_VERSION;
   private patienceMs = PATIENCE_MS;
   private attemptBeganMs = 0;
+  /** The answers to the locks of the present attempt. */
+  private locks: readonly ItemEnd[] = [];
 
   /** `done` is called exactly once. */
   constructor(
@@ -99,9 +95,10 @@ export class Transaction {
     beginAttempt(this.parts, aboveUs, this.call.time, (attempt) => this.lock(attempt), this.done);
   }
 
-  /** Whether another coordinator may have the same call, or have had it. */
-  private get mayBeRepeated(): boolean {
-    return this.call.id !== undefined && this.call.isFirst !== true;
+  /** The items whose conditions the last attempt may not have come to test. */
+  get untested(): Item[] {
+    const blocked = this.locks.flatMap((end) => (statusOf(end) === "locked" ? end.item : []));
+    return [this.call.first, ...blocked.filter(({ row }) => row !== this.call.first.row)];
   }
 
   /** A call without a name gets one, by which its own coordinator recognizes a commit that others have completed. */
@@ -131,8 +128,9 @@ export class Transaction {
       this.lockedBy(attempt),
       (item, onEnd) => this.send(attempt, item, step, onEnd),
       (ends) => {
+        this.locks = ends;
         if (ends.every((end) => statusOf(end) === "done")) this.decide(attempt, ends);
-        else if (this.mayBeRepeated && failureIn(ends) === undefined) this.askVerdict(attempt, ends);
+        else if (this.call.id !== undefined && isRefusal(ends)) this.askVerdict(attempt, ends, NO_VERSION);
         else this.abort(attempt, ends);
       },
     );
@@ -143,7 +141,7 @@ export class Transaction {
     this.send(attempt, first, { kind: "decide", beganMs, others: others.map(({ row }) => row) }, (end) => {
       if (isCommitOf(attempt, end)) this.commit(attempt);
       else if ("failure" in end) this.giveUp(attempt, end.failure);
-      else this.askVerdict(attempt, [...locks, end]);
+      else this.askVerdict(attempt, [...locks, end], attempt.version);
     });
   }
 
@@ -153,10 +151,15 @@ export class Transaction {
     sendWhenFree(this.parts, order, this.since, this.call.time, (end) => done({ ...end, item }));
   }
 
-  private askVerdict(attempt: Attempt, ends: readonly ItemEnd[]): void {
+  /**
+   * Asks what has become of the call, whose conditions may have failed because of its own earlier commit. An attempt that
+   * has sent no decision needs no bar, and gives `NO_VERSION` as `barred`.
+   */
+  private askVerdict(attempt: Attempt, ends: readonly ItemEnd[], barred: Stamp): void {
+    const { id, isFirst, time } = this.call;
     // Once the client has heard of a refusal, an attempt at another coordinator must not commit.
-    const refuses = this.mayBeRepeated && failedItemsIn(ends).length > 0;
-    sendStep(this.parts, this.verdictOrder(attempt, refuses), this.call.time, (verdict) => {
+    const refuses = id !== undefined && isFirst !== true && failedItemsIn(ends).length > 0;
+    sendStep(this.parts, this.verdictOrder(barred, refuses), time, (verdict) => {
       if ("failure" in verdict) return this.giveUp(attempt, verdict.failure);
       if (isCommitOf(attempt, verdict)) return this.commit(attempt);
       if (verdict.status === "barred") return this.abort(attempt, ends);
@@ -168,7 +171,7 @@ export class Transaction {
     });
   }
 
-  private verdictOrder({ version }: Attempt, refuses: boolean): StepOrder {
+  private verdictOrder(version: Stamp, refuses: boolean): StepOrder {
     const { first, beganMs } = this.call;
     return { row: first.row, attempt: version, step: { kind: "verdict", beganMs, refuses }, wanted: { id: this.id } };
   }
@@ -181,29 +184,40 @@ export class Transaction {
 
   /** Ends an attempt that can never commit, and begins another one if that may help. */
   private abort(attempt: Attempt, ends: readonly ItemEnd[]): void {
-    const { parts, call } = this;
+    this.dropLocks(attempt);
     const failed = failedItemsIn(ends);
     const failure = failureIn(ends) ?? finalFailureIn(ends);
-    if (failure !== undefined || failed.length > 0) {
-      this.dropLocks(attempt);
-      return this.done(failure ? { ok: false, failure: { ...failure, mayHaveApplied: false } } : refusalWith(failed));
-    }
-    parts.meter.count("murmur_transaction_conflicts_total", { outcome: "retried" });
+    if (failure !== undefined) this.done({ ok: false, failure: { ...failure, mayHaveApplied: false } });
+    else if (failed.length > 0) this.done(refusalWith(failed));
+    else this.retry(attempt.version, ends);
+  }
+
+  private retry(last: Stamp, ends: readonly ItemEnd[]): void {
+    const { time } = this.call;
+    this.parts.meter.count("murmur_transaction_conflicts_total", { outcome: "retried" });
     const states = ends.flatMap((end) => ("failure" in end ? [] : (end.state ?? [])));
-    const tookMs = call.time.elapsedMs - this.attemptBeganMs;
-    // On a slow network, or with a clock that is behind, others would take every attempt for that of a dead node.
-    const laggedMs = Math.max(0, ...states.map(({ stamp }) => stamp.timeUs - attempt.version.timeUs)) / 1000;
-    this.patienceMs = Math.ceil(Math.min(PATIENCE_MS_MAX, Math.max(PATIENCE_MS, 2 * tookMs, 2 * laggedMs)));
-    this.dropLocks(attempt);
-    if (call.time.remainingMs <= 1) return this.done(failedWith("timeout", "others changed these keys all the time"));
-    this.begin(
-      Math.max(attempt.version.timeUs, ...states.flatMap(({ version, barredUs = 0 }) => [version.timeUs, barredUs])),
+    const ageMs = Math.max(
+      time.elapsedMs - this.attemptBeganMs,
+      ...states.map(({ stamp }) => (stamp.timeUs - last.timeUs) / 1000),
     );
+    // On a slow network, or with a clock that is behind, others would take every attempt for that of a dead node.
+    if (ageMs >= this.patienceMs && ends.some((end) => statusOf(end) === "barred")) {
+      this.patienceMs = Math.ceil(Math.min(PATIENCE_MS_MAX, ageMs + PATIENCE_MS));
+    }
+    const aboveUs = Math.max(
+      last.timeUs,
+      ...states.flatMap(({ version, barredUs = 0, slot }) => [version.timeUs, barredUs, slot?.attempt.timeUs ?? 0]),
+    );
+    awaitOlder(this.parts, ends, time, (failure) => {
+      if (failure !== undefined) this.done({ ok: false, failure });
+      else if (time.remainingMs <= 1) this.done(CONTENDED);
+      else this.begin(aboveUs);
+    });
   }
 
   /** Tells the client that the outcome is unknown, and tries for a while longer to free the keys. */
   private giveUp(attempt: Attempt, failure: Failure): void {
-    sendStep(this.parts, this.verdictOrder(attempt, false), cleanupTime(this.parts), (verdict) => {
+    sendStep(this.parts, this.verdictOrder(attempt.version, false), cleanupTime(this.parts), (verdict) => {
       if ("failure" in verdict) attempt.onEnd();
       else if (isCommitOf(attempt, verdict)) this.complete(attempt);
       else this.dropLocks(attempt);
@@ -219,71 +233,8 @@ export class Transaction {
   }
 
   private dropLocks(attempt: Attempt): void {
-    dropLocks(this.parts, attempt, this.lockedBy(attempt));
+    dropLocks(this.parts, attempt, this.locks);
   }
-}
-
-/** Stamps an attempt, as soon as no backup holds it back. */
-export function beginAttempt(
-  parts: TransactionParts,
-  aboveUs: number,
-  time: RequestTime,
-  onBegun: (attempt: Attempt) => void,
-  onFailed: (outcome: Failed) => void,
-): void {
-  const cancelDeadline = parts.clock.after(time.remainingMs, () => {
-    cancelWait();
-    onFailed({ ok: false, failure: HELD });
-  });
-  const cancelWait = parts.backupHold.beforeAttempt((release) => {
-    cancelDeadline();
-    parts.hybridClock.tick(aboveUs, (version) => {
-      if (version === undefined) {
-        release();
-        return onFailed(
-          failedWith("disk-full", "this node cannot give the transaction a timestamp, because its disk is full"),
-        );
-      }
-      const onEnd = () => {
-        parts.attempts.delete(attempt);
-        release();
-      };
-      const attempt: Attempt = { version, onEnd };
-      parts.attempts.add(attempt);
-      onBegun(attempt);
-    });
-  });
-}
-
-/** Sends a step that needs the slot of its cell, again and again while another attempt has that. */
-export function sendWhenFree(
-  parts: CoordinatorParts,
-  order: StepOrder,
-  since: Stamp,
-  time: RequestTime,
-  done: (end: ProposalEnd) => void,
-): void {
-  const waiter = new SlotWaiter(parts, order.row, time, since);
-  const send = (): void =>
-    sendStep(parts, order, time, (end) => {
-      if ("failure" in end || end.status !== "locked" || end.state?.slot === undefined) return done(end);
-      waiter.wait(end.state.slot, (failure) => (failure === undefined ? send() : done({ failure })));
-    });
-  send();
-}
-
-/** Ends an attempt that can never commit. */
-export function dropLocks(
-  parts: CoordinatorParts,
-  { version, onEnd }: Attempt,
-  items: readonly Pick<Item, "row">[],
-): void {
-  resolve(
-    parts,
-    { rows: items.map(({ row }) => row), attempt: version, isCommitted: false },
-    cleanupTime(parts),
-    onEnd,
-  );
 }
 
 function statusOf(end: ProposalEnd): string {
@@ -293,6 +244,10 @@ function statusOf(end: ProposalEnd): string {
 /** Whether the first key says that this attempt has committed, and not another one of the same call. */
 function isCommitOf({ version }: Attempt, end: ProposalEnd): boolean {
   return !("failure" in end) && end.status === "done" && compareStamps(end.version ?? NO_VERSION, version) === 0;
+}
+
+function isRefusal(ends: readonly ItemEnd[]): boolean {
+  return failureIn(ends) === undefined && (failedItemsIn(ends).length > 0 || finalFailureIn(ends) !== undefined);
 }
 
 function finalFailureIn(ends: readonly ProposalEnd[]): Failure | undefined {
@@ -325,10 +280,6 @@ export function refusalWith(items: readonly FailedItem[]): TransactOutcome {
   if (cause === undefined)
     return { ...failedWith("unmet", "a condition did not hold when this call was sent before"), failed };
   return { ...failedWith(cause.kind, `${cause.list}[${cause.index}]: ${cause.detail}`), failed };
-}
-
-export function failedWith(kind: FailureKind, detail: string): Failed {
-  return { ok: false, failure: failureBeforeSending(kind, "QUORUM", detail) };
 }
 
 function unknown(failure: Failure): Failed {

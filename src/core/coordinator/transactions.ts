@@ -4,6 +4,7 @@
  */
 
 import { bytesToMapKey, compareBytes } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
 import { RequestTime } from "../../util/request-time.js";
 import { EMPTY_CONTEXT } from "../crdt/causal-context.js";
 import type { NodeId } from "../ports.js";
@@ -21,10 +22,12 @@ import {
   refusalOf,
 } from "./coordinator.js";
 import { READING, withAbleOwners } from "./forwarded-proposal.js";
+import { Latches } from "./latches.js";
 import { planFor } from "./quorum.js";
 import { type LocatedKey, ReadTogether, versionOf } from "./read-together.js";
-import { failedItem, failedWith, type Item, refusalWith, Transaction, type TransactionParts } from "./transaction.js";
+import { failedItem, type Item, refusalWith, Transaction } from "./transaction.js";
 import {
+  type FailedItem,
   type ReadTogetherOutcome,
   type ReadTogetherRequest,
   TRANSACTION_BYTES_MAX,
@@ -34,6 +37,7 @@ import {
   type TransactOutcome,
   type TransactRequest,
 } from "./transaction-api.js";
+import { failedWith, inTurn, type TransactionParts } from "./transaction-attempt.js";
 import { OUTCOME_LOST } from "./transaction-finish.js";
 
 type Done = (outcome: TransactOutcome) => void;
@@ -46,7 +50,7 @@ export class Transactions {
     /** The members that are not known to have the ability `transactions`. */
     private readonly unableMembers: () => readonly NodeId[],
   ) {
-    this.parts = { ...parts, attempts: new Set() };
+    this.parts = { ...parts, attempts: new Set(), latches: new Latches(parts) };
   }
 
   /** Whether this node has no steps left to send. They go on after a client has its answer. */
@@ -76,17 +80,26 @@ export class Transactions {
     if (first === undefined) return this.check(checks, time, done);
     const { id, isFirst } = request;
     const others = items.filter((item) => item !== first);
-    new Transaction(parts, { id, isFirst, first, others, beganMs, time }, (outcome) => {
-      if (outcome.ok || outcome.failed === undefined) return done(outcome);
-      parts.meter.count("murmur_transaction_conflicts_total", { outcome: "refused" });
-      const { failed } = outcome;
-      const isListed = failed.some(({ list, index }) => list === first.list && index === first.index);
-      if (isListed || first.wanted.condition.kind === "always") return done(outcome);
-      // The attempt has not come as far as its first key, and the client wants to know all conditions that fail.
-      this.check([first], time, (checked) =>
-        done(checked.ok ? outcome : refusalWith([...failed, ...(checked.failed ?? [])])),
-      );
-    }).begin();
+    let transaction: Transaction;
+    const run = (end: Done) => {
+      transaction = new Transaction(parts, { id, isFirst, first, others, beganMs, time }, end);
+      transaction.begin();
+    };
+    inTurn<TransactOutcome>(parts, items, time, run, (outcome: TransactOutcome) => {
+      if (outcome.ok || outcome.failed === undefined) done(outcome);
+      else this.refuse(outcome.failed, transaction.untested, time, done);
+    });
+  }
+
+  /** Answers a refusal. The client wants to know all conditions that fail, so the untested ones are read. */
+  private refuse(failed: readonly FailedItem[], untested: readonly Item[], time: RequestTime, done: Done): void {
+    this.parts.meter.count("murmur_transaction_conflicts_total", { outcome: "refused" });
+    const isListed = (item: Item) => failed.some(({ list, index }) => list === item.list && index === item.index);
+    each<Item, TransactOutcome>(
+      untested.filter((item) => item.wanted.condition.kind !== "always" && !isListed(item)),
+      (item, onChecked) => this.check([item], time, onChecked),
+      (checks) => done(refusalWith([...failed, ...checks.flatMap((check) => (check.ok ? [] : (check.failed ?? [])))])),
+    );
   }
 
   /** Tests conditions on the values of one moment. */

@@ -16,7 +16,7 @@ export interface Lock {
   readonly attempt: Stamp;
   /** The row in which the outcome lies. */
   readonly first: Uint8Array;
-  /** The version of the coordinator's first attempt. A request that is older than that does not wait for the lock. */
+  /** The version of the coordinator's first attempt. Of two transactions, the older one has priority. */
   readonly since: Stamp;
   /** How old the lock may get before others finish its attempt. */
   readonly patienceMs: number;
