@@ -3,6 +3,7 @@
  * rules.
  */
 import { MalformedBytes, type Reader, textOf, utf8, type Writer } from "../../util/bytes.js";
+import type { Content } from "./lattice.js";
 import type { Delete, Put } from "./operation.js";
 import { readStamp, type Stamp, writeStamp } from "./stamp.js";
 
@@ -40,6 +41,12 @@ const CODES = { record: 1, check: 2, delete: 3, put: 4 } as const;
 /** Whether a change waits in the slot, so that the cell's value may be outdated already. */
 export function hasWaitingChange(slot: Slot | undefined): slot is Lock {
   return slot?.kind === "lock" && slot.op !== undefined;
+}
+
+/** The value that waits in the slot, if one does. */
+export function waitingContentOf(slot: Slot | undefined): Content | undefined {
+  const op = slot?.kind === "lock" ? slot.op : undefined;
+  return op?.kind === "put" ? { contentType: op.contentType, value: op.value } : undefined;
 }
 
 export function writeSlot(writer: Writer, slot: Slot): void {

@@ -215,7 +215,8 @@ export class Acceptor {
     const accepted = decoded(state);
     const ballot = accepted.stamp;
     const before = this.read(row, "latest");
-    const decided = stampOf(this.rowState(row, "latest").accepted);
+    const inRow = this.rowState(row, "latest");
+    const decided = stampOf(inRow.accepted);
     const voted = before.isCopy ? NO_STAMP : stampOf(before.accepted);
     const isRepeated = compareStamps(voted, ballot) === 0 || compareStamps(decided, ballot) === 0;
     // Nothing is new, but the first copy may not be durable yet.
@@ -226,7 +227,9 @@ export class Acceptor {
     if (this.isTooFarAhead(next ?? ballot, later(limit, this.floor.stamp))) return onAnswer(failed("clock-skew"));
     const { world, replica } = this.parts;
     if (!replica.hasRoomFor(state.length)) return onAnswer(failed("overloaded"));
-    if (!accepted.tombstone && !world.storage.claimRoom(state.length)) return onAnswer(failed("disk-full"));
+    const needsRoom =
+      !accepted.tombstone && !finishesAttempt(accepted, before.accepted) && !finishesAttempt(accepted, inRow.accepted);
+    if (needsRoom && !world.storage.claimRoom(state.length)) return onAnswer(failed("disk-full"));
     const promised = later(later(before.promised, ballot), next ?? NO_STAMP);
     this.parts.hybridClock.observe(ballot);
     this.commit([this.write(row, { promised, state, accepted })], () => OK, onAnswer);
@@ -328,6 +331,18 @@ export class Acceptor {
       onAnswer(this.parts.isAdmitted() ? answer() : failed("not-member"));
     });
   }
+}
+
+/**
+ * Whether a state only bars an attempt, or frees a slot. A full disk must take it, or the keys of an unfinished
+ * transaction could be neither read nor deleted.
+ */
+function finishesAttempt(next: Agreed, before: Agreed | undefined): boolean {
+  if (before === undefined || (before.slot === undefined && next.barredUs === undefined)) return false;
+  const isNewValue =
+    compareStamps(next.version, before.version) !== 0 &&
+    compareStamps(next.version, before.slot?.attempt ?? NO_STAMP) !== 0;
+  return !isNewValue && (next.slot === undefined || next.slot.kind === before.slot?.kind);
 }
 
 const FLOOR_KEY = ownKey("agreement-floor");

@@ -11,10 +11,11 @@
 import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
 import { type IndexField, parseFields } from "../config/index-definition.js";
-import { agreed } from "../crdt/agreed.js";
+import { type Agreed, agreed } from "../crdt/agreed.js";
 import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { siblings } from "../crdt/siblings.js";
+import { waitingContentOf } from "../crdt/slot.js";
 import { type Row, StorageDamage, type World, type Write } from "../ports.js";
 import { agreementKeyOf } from "./acceptor.js";
 import { type Deriver, type RecordChange, stateInRecord } from "./derived.js";
@@ -164,7 +165,11 @@ export class IndexEntries implements Deriver {
 function valuesIn(lattice: AnyLattice, state: Uint8Array | undefined): readonly Value[] {
   if (state === undefined || !INDEXED_TAGS.includes(lattice.tag)) return NONE;
   try {
-    return lattice.view(lattice.decode(state), Number.NEGATIVE_INFINITY).contents.map((content) => {
+    const decoded = lattice.decode(state);
+    const { contents } = lattice.view(decoded, Number.NEGATIVE_INFINITY);
+    // A value that waits in a lock may be committed already. The query's read of the key tells.
+    const waiting = lattice.tag === agreed.tag ? waitingContentOf((decoded as Agreed).slot) : undefined;
+    return (waiting === undefined ? contents : [...contents, waiting]).map((content) => {
       // The entry of an agreed value stays until the owners have agreed on its expiry, which deletes the value.
       const expiresAtMs = (lattice.tag === agreed.tag ? undefined : content.expiresAtMs) ?? Number.POSITIVE_INFINITY;
       return { json: jsonOfContent(content), bytes: content.value.length, expiresAtMs };

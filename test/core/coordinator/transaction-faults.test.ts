@@ -94,6 +94,20 @@ test("a lock whose first key may be lost stays until the loss is accepted", () =
   assert.equal(kindOf(cluster.get(node, key)), "ok");
 });
 
+for (const [step, value] of [
+  ["decide", "0"],
+  ["resolve", VALUE],
+] as const) {
+  test(`keys that were locked before "${step}" can be read and deleted when all disks are full`, () => {
+    const cluster = clusterOf();
+    for (const key of KEYS) cluster.put("n1", key, "0");
+    cluster.abandon("n4", step, { writes });
+    for (const id of cluster.ids) cluster.disk(id).hasReserveOnly = true;
+    assert.deepEqual(cluster.values("n1", KEYS), [value, value, value]);
+    for (const key of KEYS) assert.equal(kindOf(cluster.put("n1", key, "", DELETE)), "ok");
+  });
+}
+
 test("a node that stops in order leaves no locks behind", () => {
   const cluster = clusterOf();
   cluster.network.slow("n4", 10);

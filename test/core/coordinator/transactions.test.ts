@@ -74,6 +74,12 @@ test("a repeated call counts once, even after more single writes than a key has 
   assert.equal(kindOf(cluster.transact("n1", { writes: all("4") })), "ok");
 });
 
+test("a first attempt that a proxy sends twice does not fail on its own writes", () => {
+  const cluster = TransactionCluster.started();
+  const call = { writes: all("1", ABSENT), id: ID, isFirst: true };
+  assert.deepEqual(cluster.transact("n1", call), cluster.transact("n2", call));
+});
+
 test("a late first attempt does not commit after its repetition was refused", () => {
   const cluster = TransactionCluster.started();
   cluster.put("n1", "b", "0");
@@ -130,10 +136,10 @@ test("transactions and reads of several keys get through a stream of single writ
 test("transactions that want the same keys at once all commit", () => {
   const cluster = TransactionCluster.started();
   const kinds: string[] = [];
-  for (let index = 0; index < 12; index++) {
+  for (let index = 0; index < 45; index++) {
     cluster.begin(`n${1 + (index % 3)}`, { writes: all(`${index}`) }, (outcome) => kinds.push(kindOf(outcome)));
   }
-  cluster.runUntil(() => kinds.length === 12);
+  cluster.runUntil(() => kinds.length === 45);
   assert.deepEqual(new Set(kinds), new Set(["ok"]));
   assert.equal(new Set(cluster.values("n1", KEYS)).size, 1);
 });

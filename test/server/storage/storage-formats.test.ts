@@ -271,7 +271,7 @@ describe("format 4", () => {
     await requireClear(dir);
     assert.deepEqual(await describeStore(dir), [{ format: 5, pageBytes: 8192 }, ["clear", "transactions"], []]);
     const backup = fileOf(temporaryFolder());
-    copyChanges(fileOf(dir), [], backup);
+    copyChanges(fileOf(dir), () => ({ files: [], target: backup }));
     copyState([backup], fileOf(restored));
     assert.equal(headerOf(restored).format, 5);
   });

@@ -95,9 +95,9 @@ export const WALKED_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: STEPS,
-        find: "const obstacle = obstacleTo(cell, request, step.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    const room",
+        find: "const obstacle = obstacleTo(cell, request, step.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    if (equal",
         replace:
-          "const obstacle = obstacleTo(cell, { ...request, op: undefined }, step.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    const room",
+          "const obstacle = obstacleTo(cell, { ...request, op: undefined }, step.beganMs, moment);\n    if (obstacle !== undefined)\n        return unchanged(obstacle);\n    if (equal",
       },
     ],
   },
@@ -105,6 +105,18 @@ export const WALKED_MUTANTS: readonly Mutant[] = [
 
 /** Walks meet these seldom or never. */
 export const DIRECTED_MUTANTS: readonly DirectedMutant[] = [
+  {
+    name: "verdict-keeps-first-lock",
+    defect: "a verdict leaves the lock that exempts its attempt from the bar",
+    killedBy: ["core/coordinator/transaction-change.test", "its own verdict"],
+    edits: [{ file: STEPS, find: "...cell, slot, barredUs", replace: "...cell, barredUs" }],
+  },
+  {
+    name: "barred-attempt-locks",
+    defect: "a barred attempt gets the lock that exempts it from the bar",
+    killedBy: ["core/coordinator/transaction-change.test", "its own verdict"],
+    edits: [{ file: STEPS, find: "equalBytes(request.row, step.first)", replace: "false" }],
+  },
   {
     name: "refusal-is-not-noted",
     defect: "a call can commit after its client was told of a refusal",
