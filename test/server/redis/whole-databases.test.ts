@@ -37,6 +37,7 @@ test("a command on a whole database needs its roles for all buckets, or does not
   await own.expect(["KEYS a:*", ["a:k"]], ["KEYS *", /^-NOPERM/], ["DBSIZE", /^-NOPERM/], ["FLUSHDB", /^-NOPERM/]);
   await own.expect(["SELECT 1", "+OK"], ["SET k v", "+OK"], ["FLUSHALL", /^-NOPERM/], ["CLIENT LIST", /^-NOPERM/]);
   await own.expect(["INFO keyspace", "# Keyspace\r\ndb1:keys=1,expires=0,avg_ttl=0\r\n"], ["FLUSHDB", "+OK"]);
+  await own.expect(["SUBSCRIBE +switch-master", ["subscribe", "+switch-master", 1]], ["SUBSCRIBE news", /^-NOPERM/]);
   await reader.pipeline([`AUTH ${tokens.reader}`, "SELECT 4"]);
   await reader.expect(["FLUSHDB", /^-NOPERM/], ["DBSIZE", 1], ["CLIENT LIST", /^id=1 .*\nid=2 .*\n$/]);
 });

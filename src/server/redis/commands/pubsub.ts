@@ -9,10 +9,16 @@ import type { Args, Commands, SessionCommand } from "../command.js";
 import { push, quoted, Refusal, type Reply, several, unsupported } from "../reply.js";
 import type { Session, TopicKind } from "../session.js";
 
+/**
+ * The channels and patterns to which Sentinel's clients subscribe while they connect. Any token may do so, since `listen`
+ * checks the role again before it delivers a message.
+ */
+const SENTINEL_EVENTS = /^(\+?switch-master|\[-\+\][so]down|\+slave|\+sentinel|\+slave-reconf-done)$/;
+
 /** Decodes the name of a channel or pattern. Throws a refusal if the session lacks the role for it. */
 function allowed(session: Session, role: "read" | "write", name: string): string {
   const text = session.node.keyspace.channelOf(name);
-  session.allow(role, scopeOf(text));
+  if (role === "write" || !SENTINEL_EVENTS.test(text)) session.allow(role, scopeOf(text));
   return text;
 }
 
