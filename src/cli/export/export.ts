@@ -5,7 +5,7 @@
  * row after any page of its cells. It is not a snapshot: each key is read when its page comes, and a key that is
  * deleted before that is missing.
  */
-import { REDIS_BUCKET } from "../../core/config/cluster.js";
+import { EXACT_BUCKET, REDIS_BUCKET } from "../../core/config/cluster.js";
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
@@ -45,7 +45,8 @@ export async function exportBucket(bucket: string, options: ExportOptions): Prom
     path === undefined
       ? new Stdout({ after, records: 0 })
       : new OutputFile(path, { cluster: status.cluster, bucket, format }, resume);
-  const columns = settings.type === "redis" || bucket === REDIS_BUCKET ? COLUMNS_WITH_KEY64 : COLUMNS;
+  const isOfRedis = settings.type === "redis" || bucket === REDIS_BUCKET || bucket === EXACT_BUCKET;
+  const columns = isOfRedis ? COLUMNS_WITH_KEY64 : COLUMNS;
   const reader = new BucketReader(cluster, bucket, settings, options.consistency);
   const run = new ExportRun(reader, output, bucket, format === "csv" ? columns : undefined);
   const line = new ProgressLine(() => run.progressState(line.elapsedMs));
