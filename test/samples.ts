@@ -17,10 +17,12 @@ const IMPORT = /from ['"]murmurdb/;
 
 /** Its samples need the optional peers, and buckets of their own: .ci/peers runs them. */
 export const OF_PEERS = join("docs", "documents.md");
+/** Its sample needs the interpreter, which is an optional peer too. */
+const OF_SCRIPTS = join("docs", "redis-scripts.md");
 /** Their programs build on each other, in a cluster of their own: walkthroughs.long.ts runs them. */
 export const WALKTHROUGHS = [join("docs", "tutorial.md"), join("docs", "data-modelling.md")];
 const PAGES = ["README.md", ...readdirSync(join(ROOT, "docs")).map((name) => join("docs", name))];
-const OF_SAMPLES = PAGES.filter((page) => page !== OF_PEERS && !WALKTHROUGHS.includes(page));
+const OF_SAMPLES = PAGES.filter((page) => ![OF_PEERS, OF_SCRIPTS, ...WALKTHROUGHS].includes(page));
 
 /** The samples by name. Throws if code that imports the package is not marked as a sample. */
 export function samples(pages = OF_SAMPLES): Map<string, string> {

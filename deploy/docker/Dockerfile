@@ -10,7 +10,7 @@ WORKDIR /opt/murmur
 COPY murmurdb-*.tgz ./
 RUN npm init --yes \
  && npm pkg set --json 'allowScripts={"better-sqlite3":true}' \
- && npm install --omit=dev ./murmurdb-*.tgz \
+ && npm install --omit=dev ./murmurdb-*.tgz lua-redis-wasm@1.5.0 \
  && rm murmurdb-*.tgz
 
 FROM node:24-slim

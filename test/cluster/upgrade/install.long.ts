@@ -25,6 +25,7 @@ import type * as testing from "../../../src/testing/start-cluster.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { eventually } from "../../eventually.js";
+import { RawClient } from "../../server/redis/harness.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { fileOf, packageOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
@@ -200,6 +201,10 @@ test("a node of this release needs no file of its package, and starts no thread 
   project.uninstall();
   await assertCheckpoints(node);
   await assertServed(node, [...webPaths, "/web/lib/preact.js"]);
+  const redis = await RawClient.to(Number(new URL(node.url).port));
+  context.after(() => redis.socket.destroy());
+  const script = ["EVAL", "return 1", "0"];
+  await redis.expect([script, /^-UNSUPPORTED scripts cannot run: .* cannot be read/], ["PING", "+PONG"]);
   await assertCreatesBucket(node);
 
   project.install(packed);
@@ -210,6 +215,7 @@ test("a node of this release needs no file of its package, and starts no thread 
   assert.equal(await statusOf(node, "/v1/buckets/carts/keys/cart"), 300);
   project.install(packed);
   await assertMergesAgain(node);
+  await eventually(async () => (await redis.ask(script)) === 1);
 });
 
 const FIRST = RELEASES[0] as Release;

@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
 import { freePorts } from "../../../src/testing/processes.js";
+import { PATIENCE_MS } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
 import { SEED } from "../../seed.js";
 import { folderFor, RawClient, type Shown } from "./harness.js";
@@ -38,7 +39,8 @@ async function startRedis(context: TestContext): Promise<number> {
 async function compare(stream: number, redisPort: number, ports: readonly number[]): Promise<void> {
   const redis = await RawClient.to(redisPort);
   const nodes = await Promise.all(ports.map((port) => RawClient.to(port)));
-  if (stream % 2 === 1) await Promise.all([redis, ...nodes].map((client) => client.ask("HELLO 3")));
+  // Each connection greets at once, because a node closes one that stays silent.
+  await Promise.all([redis, ...nodes].map((client) => client.ask(`HELLO ${2 + (stream % 2)}`)));
   const recent: string[] = [];
   let sent = 0;
   for (const commands of randomCommands(SEED + stream, `/${stream}`)) {
@@ -62,6 +64,7 @@ async function compare(stream: number, redisPort: number, ports: readonly number
 test("a cluster answers as redis-server does", { skip }, async (context) => {
   const redisPort = await startRedis(context);
   const cluster = await startCluster({
+    limits: { scriptMsMax: PATIENCE_MS },
     buckets: { exact: { writes: "agreed" } },
     redis: { rules: [{ keys: "x:*", bucket: "exact" }] },
   });

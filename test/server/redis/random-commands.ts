@@ -1,6 +1,7 @@
 /** Random commands on few keys, with right and wrong arguments. Their replies depend neither on chance nor on the clock. */
 import { SimRandom } from "../../../src/sim/random.js";
 import type { Shown } from "./harness.js";
+import { COMPUTATIONS, RELAYS } from "./random-scripts.js";
 
 /** In a command, each of these words in lower case stands for one of its texts. */
 const WORDS: Readonly<Record<string, readonly string[]>> = {
@@ -29,6 +30,8 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
   millisecond: ["4102444800000", "4102444800499", "4102444900500", "1000"],
   when: ["NX", "XX", "GT", "LT", "nx"],
   flag: ["NX", "XX", "GT", "LT", "CH", "INCR"],
+  large: ["0", "7", "-3", "2147483648", "4294967295", "1798000000123", "-1798000000123"],
+  factor: ["1", "-1", "0.5", "1001"],
   glob: ["*", "[a-c]", "?", "a*"],
 };
 
@@ -71,9 +74,12 @@ const WRITES = /^\w*(SET|GETEX|INCR|DECR|DEL|EXPIREAT|PERSIST|ADD|REM)/;
 const AGREED: Readonly<Record<string, readonly string[]>> = {
   string: lines(`
     SET key text NX, SET key text XX GET, SET key text NX GET, SET key text NX XX, SETNX key text, GETDEL key
-    APPEND key text, SETRANGE key offset text`),
-  hash: lines("HSETNX key name text"),
-  zset: lines("ZADD key flag score name, ZADD key flag flag score name score name, ZPOPMIN key, ZPOPMAX key offset"),
+    APPEND key text, SETRANGE key offset text, MSETNX key text key text, RENAME key key, COPY key key REPLACE`),
+  hash: lines("HSETNX key name text, RENAMENX key key, COPY key key"),
+  set: lines("SMOVE key key name, SINTERSTORE key key key, SUNIONSTORE key key key, SDIFFSTORE key key key"),
+  zset: lines(`
+    ZADD key flag score name, ZADD key flag flag score name score name, ZPOPMIN key, ZPOPMAX key offset
+    ZUNIONSTORE key 2 key key, ZINTERSTORE key 2 key key AGGREGATE MAX, ZDIFFSTORE key 2 key key, RENAME key key`),
 };
 
 /** Keys that begin with `x:` must be agreed; all end with `suffix`. Each item is one command, or those of a transaction. */
@@ -96,19 +102,26 @@ export function* randomCommands(seed: number, suffix: string): Generator<string[
         return Object.hasOwn(WORDS, word) ? pick(WORDS[word] as string[]) : word;
       });
     const line = () => pick(random.u32() % 6 === 0 ? OF_ALL : own);
-    if (random.u32() % 20 > 0) yield [fill(line(), keyOf)];
+    const perhapsInScript = (words: string[]) => {
+      const keys = words.filter((word) => word.endsWith(suffix));
+      if (!keys.every((key) => key.startsWith("x:")) || random.u32() % 2 === 0) return words;
+      return ["EVAL", pick(RELAYS), String(keys.length), ...keys, ...words];
+    };
+    if (random.u32() % 40 === 0) yield [["EVAL", pick(COMPUTATIONS), ...fill("0 large factor", keyOf)]];
+    else if (random.u32() % 20 > 0) yield [perhapsInScript(fill(line(), keyOf))];
     else {
       const key = keyOf();
       const queued = [line(), line(), line()].filter((each) => !each.includes("any"));
       // Only agreed keys take a read before a write.
       if (prefix === "") queued.sort((one, other) => Number(WRITES.test(other)) - Number(WRITES.test(one)));
-      yield [["MULTI"], ...queued.map((each) => fill(each, () => key)), ["EXEC"]];
+      yield [["MULTI"], ...queued.map((each) => perhapsInScript(fill(each, () => key))), ["EXEC"]];
     }
   }
 }
 
 /** The reply in one of the orders that Redis may choose. */
-export function ordered([name]: readonly string[], reply: Shown): Shown {
+export function ordered([name, ...args]: readonly string[], reply: Shown): Shown {
+  if (name === "EVAL") return ordered(args.slice(2 + Number(args[1])), reply);
   if (!Array.isArray(reply)) return reply;
   // A weight of -1 makes -0 in Redis. Here a score has no such sign.
   if (name === "ZINTER") return JSON.parse(JSON.stringify(reply).replace(/"(,?)-0"/g, (_, sign) => `"${sign}0"`));

@@ -54,6 +54,7 @@ test("scripts", async (context) => {
       [lua("return ('%d %x'):format(1798000000123, 2^40)"), "1798000000123 10000000000"],
       [lua("return redis.call('ECHO', 1798000000123456)"), "1798000000123456"],
       [lua("return cjson.decode(cjson.encode({ at = 1798000000123 })).at"), 1798000000123],
+      [lua("return 1 / 0"), ":-9223372036854775808"],
       [lua("return struct.pack('>i8', 2^40)"), /^-ERR struct has integers of at most 4 bytes/],
     ),
   );
@@ -104,6 +105,24 @@ test("scripts", async (context) => {
     const replies = await client.pipeline(["MULTI", "INCR x:m", greedy, "EXEC", lua(INCR, "1 x:m")]);
     assert.match(String(replies[3]), /^-UNSUPPORTED .* more than 64 MiB of memory; nothing was changed/);
     assert.equal(replies[4], 1);
+  });
+
+  await context.test("an overflow of the interpreter's stack is an error, and not a wrong reply", async () => {
+    const nested = "local function f(n) return n == 0 and 'x' or (('a'):gsub('a', function() return f(n - 1) end)) end";
+    await client.expect([lua(`${nested} return f(60)`), /nested too deeply/], [lua(`${nested} return f(20)`), "x"]);
+  });
+
+  await context.test("a script of several keys is one change, and keeps its place in a pipeline", async () => {
+    const move = lua(`${WRITE} return redis.call('RENAME', KEYS[1], KEYS[2])`, "3 x:1 x:2 x:1");
+    const replies = await client.pipeline([move, "APPEND x:2 !", move, "GET x:2"]);
+    assert.deepEqual(replies, ["+OK", 8, "+OK", "written"]);
+    const many = Array.from({ length: 101 }, (_, index) => `x:${index + 1}`).join(" ");
+    await client.expect(
+      [lua(WRITE, `101 ${many}`), /^-UNSUPPORTED .*100/],
+      [lua(WRITE, "2 x:1 merged"), /^-UNSUPPORTED EVAL needs/],
+      [lua(`${WRITE} redis.call('DEL', KEYS[2]) redis.call('GET', 'other')`, "2 x:1 x:2"), /^-UNSUPPORTED/],
+      ["MGET x:1 x:2", [null, "written"]],
+    );
   });
 
   await context.test("the cache forgets the script that was least recently used", async () => {

@@ -58,7 +58,6 @@ function invocationOf(
 /** Plans a step for each key. The steps collect their drafts, and the last one runs the script on all of them. */
 function planOf({ node }: Session, invocation: Invocation): Plan {
   const keys = [...new Set(invocation.keys)];
-  if (keys.length > 1) throw unsupported(`a script has at most one key, and this one has ${keys.length}`);
   const use = invocation.mode === "write" ? DECIDES : READS_EXACTLY;
   const drafts = new Map<string, Draft>();
   let reply: Reply = null;
@@ -77,10 +76,9 @@ function planOf({ node }: Session, invocation: Invocation): Plan {
       drafts.set(key, draft);
       if (isLast) await run();
     };
-    // The reply is in an array, so that an error of the script does not count as the failure of one key.
-    return { key, use, prepare, work: () => (isLast ? [reply] : null) };
+    return { key, use, prepare, work: () => (isLast ? reply : null) };
   };
-  return { steps: keys.map(stepOf), join: () => reply };
+  return { steps: keys.map(stepOf), isAtomic: true, join: () => reply };
 }
 
 /** Returns the command for one call of a script, which needs the session's cache and protocol. */

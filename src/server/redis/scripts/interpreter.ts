@@ -2,9 +2,9 @@
  * Lua 5.1, from the optional package lua-redis-wasm. It runs in WebAssembly with a fixed memory of 64 MiB, and has no
  * access to files, sockets or the process.
  *
- * This file works on that memory in two ways for which the package has no API, so package.json names one exact version.
+ * This file works on that memory in ways for which the package has no API, so package.json names one exact version.
  * It unlocks the read-only libraries while the prelude runs, and it restores the memory before each script, so that
- * nothing that one script has done reaches the next.
+ * nothing that one script has done reaches the next. After each script it checks for an overflow of the stack.
  */
 import { randomInt } from "node:crypto";
 import type { LuaEngine } from "lua-redis-wasm";
@@ -35,6 +35,10 @@ export interface ScriptHost {
 const READONLY_OFFSET = 8;
 /** The interpreter's data, stack and heap lie within so many bytes when the prelude has run. */
 const SNAPSHOT_BYTES = 384 * 1024;
+/** The C stack grows down to this address, and then overwrites other data without an error. */
+const STACK_END = 31_264;
+/** The last bytes of the stack, as they are while unused. They are more than any one frame has. */
+const UNUSED_STACK = Buffer.alloc(4096);
 /** The package counts instructions too. This is its highest limit: the deadline of the thread ends a script. */
 const INSTRUCTIONS_MAX = 2 ** 32 - 1;
 
@@ -59,6 +63,8 @@ export async function loadInterpreter(): Promise<Interpreter> {
     memory.set(snapshot);
     const words = [...args, source, sha, mode, String(protocol), String(randomInt(2 ** 31))];
     const reply = engine.evalWithArgs("return redis.murmur_run()", keys.map(bytesOfText), words.map(bytesOfText));
+    if (!UNUSED_STACK.equals(memory.subarray(STACK_END, STACK_END + UNUSED_STACK.length)))
+      throw new Error("its calls or its data are nested too deeply");
     if (!Buffer.isBuffer(reply)) throw new Error("the interpreter gave no reply");
     return reply.toString("latin1");
   };

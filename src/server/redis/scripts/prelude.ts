@@ -89,7 +89,7 @@ end
 
 -- Lua's own conversion keeps 14 digits, which is too few for a time in microseconds.
 local function exact_text(number)
-  if number % 1 == 0 and math.abs(number) < 2^63 then return number == 0 and '0' or format('%.0f', number) end
+  if number % 1 == 0 and math.abs(number) <= 2^63 then return number == 0 and '0' or format('%.0f', number) end
   for digits = 15, 17 do
     local text = format('%.' .. digits .. 'g', number)
     if digits == 17 or narrow_tonumber(text) == number then return text end

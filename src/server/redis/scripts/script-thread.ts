@@ -29,6 +29,8 @@ interface Call {
 export class ScriptThread {
   private worker: Worker | undefined;
   private isReady = false;
+  /** When the first thread was ready. Until then no script has waited for another. */
+  private firstReadyMs = 0;
   private waiting: Call[] = [];
   /** The calls that the thread has got. It works on the first. */
   private readonly sent: Call[] = [];
@@ -58,7 +60,7 @@ export class ScriptThread {
     const { scriptMsMax, requestDeadlineMs } = this.edge.limits;
     while (this.waiting.length > 0 && this.sent.length < SENT_MAX) {
       const call = this.waiting.shift() as Call;
-      if (performance.now() - call.sinceMs > requestDeadlineMs + scriptMsMax) {
+      if (performance.now() - Math.max(call.sinceMs, this.firstReadyMs) > requestDeadlineMs + scriptMsMax) {
         call.reject(undone("TRYAGAIN this node is busy with other scripts"));
       } else {
         this.sent.push(call);
@@ -74,8 +76,7 @@ export class ScriptThread {
     if (this.waiting.length === 0 || this.timer !== undefined) return;
     const worker: Worker | undefined = THREAD.start<ThreadMessage>(OPTIONS, {
       onMessage: (message) => this.worker === worker && this.onMessage(message),
-      onEnd: (reason) =>
-        this.worker === worker && this.onBroken(/OOM/.test(reason) ? "it needs more than 64 MiB of memory" : reason),
+      onEnd: (reason) => this.worker === worker && this.onBroken(explained(reason)),
     });
     this.worker = worker;
     this.setDeadline(START_MS_MAX, "their thread took too long to start");
@@ -99,6 +100,7 @@ export class ScriptThread {
         return this.onBroken(`they need the package lua-redis-wasm, and ${message.reason}: ${INSTALL}`);
       case "ready":
         this.isReady = true;
+        this.firstReadyMs ||= performance.now();
         break;
       case "refused":
         this.sent.shift()?.reject(undone(message.text));
@@ -142,6 +144,12 @@ export class ScriptThread {
     this.warnedMs = performance.now();
     this.edge.log.warn(sentence);
   }
+}
+
+/** Translates the errors with which WebAssembly ends the thread. */
+function explained(reason: string): string {
+  if (reason.includes("OOM")) return "it needs more than 64 MiB of memory";
+  return reason.includes("out of bounds") ? "its calls or its data are nested too deeply" : reason;
 }
 
 function undone(text: string): JobRefusal {
