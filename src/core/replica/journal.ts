@@ -70,6 +70,8 @@ export class Journal {
   appended = 0;
   /** Where the entries end, pending commits included. */
   private latest: JournalEnd;
+  /** The batch that has the latest entry. */
+  private latestBatch: readonly Write[] | undefined;
 
   constructor(
     private readonly storage: Storage,
@@ -100,7 +102,10 @@ export class Journal {
 
   /** Adds an entry to a batch, and returns where the journal ends with it. */
   append({ key, sort, cleared, copiedUs }: Journaled, nowUs: number, batch: Write[]): JournalEnd {
-    const { position: before, offset } = this.hasFailed() ? this.durable : this.latest;
+    // The storage cannot know an earlier entry of the same batch yet.
+    const isLatestLost = batch !== this.latestBatch && this.hasFailed();
+    this.latestBatch = batch;
+    const { position: before, offset } = isLatestLost ? this.durable : this.latest;
     const position = Math.max(before + 1, nowUs);
     const flags = (copiedUs === undefined ? 0 : IS_COPY) | (cleared === undefined ? 0 : IS_CLEAR);
     const writer = new Writer(32 + key.length + sort.length).u8(flags).varint(position - before);

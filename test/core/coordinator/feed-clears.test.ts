@@ -87,3 +87,13 @@ test("new disks repeat a clear, and a reader is told if they cannot because its 
   assert.ok(!reader.catchUp().includes("cursor-expired"));
   assert.deepEqual(late.catchUp(), ["cursor-expired"]);
 });
+
+test("several cleared ranges that reach a disk in one commit are all delivered", () => {
+  const { cluster, reader } = setUp();
+  cluster.clearCells("b", "c");
+  cluster.clearCells("d", "e");
+  cluster.clearCells("f", "g");
+  cluster.replaceDisks();
+  assert.ok(!reader.catchUp().includes("cursor-expired"));
+  assert.equal(cellsOf(reader), "acegh");
+});
