@@ -10,4 +10,5 @@ test("five nodes lose no acknowledged write in a minute of faults", async () => 
   const report = await torture({ minutes: 1, nodes: 5, seed: SEED, say: (sentence) => said.push(sentence) });
   assert.ok(report.ok, [...report.violations, ...said, textOf(report)].join("\n"));
   assert.ok(report.operations.safe > 100, textOf(report));
+  assert.ok(report.bank.transfers > 0 && report.bank.sums > 1, textOf(report));
 });

@@ -1,6 +1,8 @@
 /** The report of a run: as JSON, as text for a terminal, and as Markdown for the docs. */
+
 import type { AgreedTally } from "./agreed-load.js";
 import { ninesText, type Row } from "./availability.js";
+import type { BankTally } from "./bank-load.js";
 import type { Tally } from "./load.js";
 import type { MintedTally } from "./minted-load.js";
 
@@ -22,6 +24,7 @@ export interface TortureReport {
   /** Changes of counters, sets and siblings. */
   readonly changes: Readonly<Record<string, MintedTally>>;
   readonly agreed: AgreedTally;
+  readonly bank: BankTally;
   /** How often requests failed, by code. */
   readonly codes: Readonly<Record<string, number>>;
   /** By kind of fault, the longest time until all nodes saw each other and were ready. */
@@ -46,6 +49,7 @@ export function textOf(report: TortureReport): string {
     `operations on registers: ${operations.acknowledged} acknowledged, ${operations.unknown} unknown, ${operations.refused} refused`,
     ...Object.entries(report.changes).map(([kind, tally]) => `changes, ${kind}: ${listText({ ...tally })}`),
     `operations on agreed registers: ${listText({ ...report.agreed })}`,
+    `operations on accounts: ${listText({ ...report.bank })}`,
     `not acknowledged: ${listText(report.codes) || "none"}`,
     `longest recovery after a fault, in ms: ${listText(report.wholeMs)}`,
     `replicas byte-equal after the load ended: ${report.equalMs === undefined ? "NEVER" : `${report.equalMs} ms`}`,
@@ -57,6 +61,7 @@ export function textOf(report: TortureReport): string {
           `registers: 0 lost of ${safe} writes acknowledged by a quorum or more (${boundText(safe)})`,
           ...Object.entries(report.changes).map(proofText),
           agreedText(report.agreed),
+          `transactions: ${report.bank.sums} reads of all accounts had the same sum, and each account is linearizable`,
         ].join("\n")
       : `${violations.length} VIOLATIONS\n${violations.slice(0, 10).join("\n")}`,
   ];

@@ -5,7 +5,8 @@ import { Checker } from "../../../src/sim/checkers/registers.js";
 import { happens, SeededRandom } from "../../../src/util/seeded-random.js";
 import { AgreedLoad } from "./agreed-load.js";
 import { Availability } from "./availability.js";
-import { TorturedCluster } from "./cluster.js";
+import { BankLoad } from "./bank-load.js";
+import { AGREED_BUCKET, TorturedCluster } from "./cluster.js";
 import { Load } from "./load.js";
 import { MintedLoad } from "./minted-load.js";
 import { apart } from "./replicas.js";
@@ -26,6 +27,8 @@ const REPLICATION = 3;
 const CLIENTS = 6;
 const MINTED_CLIENTS = 3;
 const AGREED_CLIENTS = 4;
+const BANK_CLIENTS = 3;
+const BANK_TIMEOUT_MS = 3000;
 const EQUAL_MS_MAX = 60_000;
 const LOOK_AGAIN_MS = 200;
 /** The share of runs with `durability: os`. */
@@ -45,6 +48,8 @@ export async function torture({ minutes, seed, nodes, say }: TortureOptions): Pr
   const load = new Load({ cluster, checker, availability, fault: () => fault });
   const mintedLoad = new MintedLoad(cluster, checker.owners);
   const agreedLoad = new AgreedLoad(cluster);
+  const bankLoad = new BankLoad(AGREED_BUCKET, violations, { timeoutMs: BANK_TIMEOUT_MS });
+  const urls = cluster.ids.map((id) => cluster.member(id).url);
   const sweepAll = (tryMsMax: number) =>
     sweep(
       cluster,
@@ -59,6 +64,7 @@ export async function torture({ minutes, seed, nodes, say }: TortureOptions): Pr
     load.begin((label) => random.fork(label), CLIENTS);
     mintedLoad.begin((label) => random.fork(label), MINTED_CLIENTS);
     agreedLoad.begin((label) => random.fork(label), AGREED_CLIENTS);
+    bankLoad.begin(urls, (label) => random.fork(label), BANK_CLIENTS);
     await sleep(1000);
     const pauseMsMax = Math.min(PAUSE_MS_MAX, minutes * MINUTE_MS * PAUSES_SHARE);
     for (const episode of episodes(random.fork("episodes"), String(seed), cluster.ids, pauseMsMax)) {
@@ -68,7 +74,8 @@ export async function torture({ minutes, seed, nodes, say }: TortureOptions): Pr
       fault = undefined;
       await sleep(500);
     }
-    await Promise.all([load.end(), mintedLoad.end(), agreedLoad.end()]);
+    await Promise.all([load.end(), mintedLoad.end(), agreedLoad.end(), bankLoad.end()]);
+    await bankLoad.audit(urls, EQUAL_MS_MAX);
     if (violations.length === 0) equalMs = await waitUntilEqual(cluster, sweepAll, say);
     agreedLoad.finish();
   } finally {
@@ -88,6 +95,7 @@ export async function torture({ minutes, seed, nodes, say }: TortureOptions): Pr
     operations: load.tally,
     changes: Object.fromEntries(mintedLoad.tallies),
     agreed: agreedLoad.tally,
+    bank: bankLoad.tally,
     availability: availability.table(),
     deeds: sorted(torturer.deeds),
     episodes: sorted(torturer.episodes),

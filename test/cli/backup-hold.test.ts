@@ -1,0 +1,65 @@
+/** What `murmur backup` makes of a node's answers about its hold. cluster/bank.long.ts has real nodes. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { RequiredAbilities } from "../../src/core/replica/required-abilities.js";
+import { connect, lockDirectory } from "../../src/server/storage/open.js";
+import { Machine } from "./backup-machine.js";
+
+type Answer = readonly [status: number, body: object];
+
+const held = (id: string, more: object = {}): Answer => [200, { id, failures: [], held: false, awaited: [], ...more }];
+
+/** A machine whose store has seen transactions, and whose node gives these answers in turn. */
+async function machineWith(context: TestContext, answers: Answer[]): Promise<Machine> {
+  // The command names its cluster in the header Expect.
+  const server = createServer().on("checkExpectation", (_request, response) => {
+    const [status, body] = answers.shift() ?? [500, {}];
+    response.writeHead(status, { connection: "close" }).end(JSON.stringify(body));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  context.after(() => server.close());
+  const machine = new Machine();
+  const node = `{ id: n1, host: 127.0.0.1, http: ${(server.address() as AddressInfo).port}, peer: 2 }`;
+  writeFileSync(join(machine.folder, "cluster.yaml"), `cluster: shop\nreplication: 1\nnodes: [${node}]\n`);
+  machine.store("n1", []);
+  const store = connect(machine.storeOf("n1"));
+  const notes = new RequiredAbilities({ durable: () => undefined }, () => {}).writesFor("transactions");
+  for (const { key, value } of notes) store.prepare("INSERT INTO rows VALUES (?, ?)").run(key, value);
+  store.close();
+  return machine;
+}
+
+const NO_TOKEN: Answer = [401, { code: "unauthorized" }];
+const NO_ROUTE: Answer = [404, { code: "not-found" }];
+const WITHOUT_HOLD: readonly [what: string, answers: Answer[], reason: RegExp][] = [
+  ["without a token", [NO_TOKEN, NO_TOKEN], /needs a token: .*--token-file/],
+  ["at an earlier release", [NO_ROUTE, NO_ROUTE], /runs an earlier release/],
+  ["whose hold was broken", [held("a"), held("b")], /the hold ran out/],
+  ["that loses a member", [held("a"), held("b", { failures: ["n2 is late"] })], /n2 is late/],
+];
+
+for (const [what, answers, reason] of WITHOUT_HOLD) {
+  test(`a backup ${what} succeeds, and records why it had no hold`, async (context) => {
+    const machine = await machineWith(context, answers);
+    const { stdout, stderr } = await machine.run("backup", "--json");
+    const { ok, format, hold } = JSON.parse(stdout);
+    assert.deepEqual([ok, format, hold.id], [true, 5, null]);
+    assert.match(hold.reason, reason);
+    assert.match(stderr, /warning: a restore may have half a transaction/);
+  });
+}
+
+test("--together takes the hold before its turn in the folder, and names a host that has not come", async (context) => {
+  const awaited = ["n2"];
+  const machine = await machineWith(context, [held("a"), held("a", { held: true, awaited }), held("b", { awaited })]);
+  const lock = lockDirectory(machine.backups);
+  const { code, stderr } = await machine.attempt("backup", "--together", "--timeout", "1ms");
+  lock.close();
+  assert.equal(code, 1);
+  assert.match(stderr, /has ended without a backup of n2.*another backup/s);
+});
