@@ -31,7 +31,7 @@ export interface Call {
   readonly isIdempotent: boolean;
   /** The cluster's clock, for writes of registers. Each attempt then says when the first was sent, and may be repeated. */
   readonly clock: ClusterClock | undefined;
-  /** For a long poll: until when the node may hold its answer back, so that its silence is no sign of trouble. */
+  /** For a long poll or a commit: until when the node may hold its answer back, so that its silence is no sign of trouble. */
   readonly waitsUntilMs?: number | undefined;
   /** The request of one attempt. `repeatedMs`: how long after an attempt that may have been applied. */
   request(timeoutMs: number, repeatedMs: number | undefined): HttpRequest;

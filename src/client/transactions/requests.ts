@@ -37,6 +37,8 @@ interface Request {
 }
 
 const US_PER_MS = 1000;
+/** A commit goes to no second node within this time: two attempts want the same locks, and make a slow one slower. */
+const ALONE_MS = 2000;
 
 export async function readTogether(
   shared: ClientParts,
@@ -121,6 +123,7 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
       return isResult;
     };
     const what = { kind: "bulk", isWrite, owners: [], mayHedge: false, isIdempotent: true, clock: undefined } as const;
-    begin(shared, { ...what, request, take, onFailed }, bounds);
+    const waitsUntilMs = isWrite ? shared.world.nowMs() + ALONE_MS : undefined;
+    begin(shared, { ...what, waitsUntilMs, request, take, onFailed }, bounds);
   });
 }

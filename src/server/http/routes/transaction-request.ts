@@ -4,6 +4,7 @@
  *     {"writes": [{"bucket": "emails", "key": "ada@example.com", "value": "YWRh", "ifAbsent": true}],
  *      "checks": [{"bucket": "teams", "key": "red", "ifVersion": "…"}]}
  */
+import { createHash } from "node:crypto";
 import {
   TRANSACTION_KEYS_MAX,
   type TransactionCheck,
@@ -13,7 +14,7 @@ import {
 } from "../../../core/coordinator/transaction-api.js";
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ChangeId } from "../../../core/crdt/operation.js";
-import { bytesToMapKey, utf8 } from "../../../util/bytes.js";
+import { bytesToMapKey } from "../../../util/bytes.js";
 import { isBucketName } from "../address.js";
 import {
   catchRefusal,
@@ -121,7 +122,9 @@ function checkOf(
 
 /** The name of the call, with a hash of its items. The order of an item's fields does not change the hash. */
 function idOf(idKey: string, { writes = [], checks = [] }: Fields): ChangeId {
-  const value = utf8(JSON.stringify([writes, checks], [...TRANSACTION_ITEM_FIELDS.writes]));
+  const items = JSON.stringify([writes, checks], [...TRANSACTION_ITEM_FIELDS.writes]);
+  // The native hash spares `changeIdOf` megabytes, which it would copy and hash in JavaScript.
+  const value = createHash("sha256").update(items).digest();
   return changeIdOf(idKey, { kind: "put", contentType: JSON_TYPE, value, expiresAtMs: undefined });
 }
 
