@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { MurmurClient, type TransactItems, type Transaction } from "../../src/client/client.js";
 import { murmur } from "../cli/harness.js";
+import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { FakeCluster, LONG_MS, problem, reply } from "./fake-cluster.js";
 
@@ -21,6 +22,15 @@ describe("transactions on a node", () => {
     Promise.all(keys.map(async (key) => (await db.bucket(bucket).get(key)).value));
   const setAll = (value: number, ...keys: string[]) =>
     db.transact({ writes: keys.map((key) => ({ bucket, key, value })) });
+
+  async function post(body: object, headers = {}): Promise<{ detail: string; results: object[] }> {
+    const sent = {
+      method: "POST",
+      headers: { "Content-Type": "application/json", ...headers },
+      body: JSON.stringify(body),
+    };
+    return JSON.parse(await (await fetch(`${node.url}/v1/transaction`, sent)).text());
+  }
 
   test("all writes are made or none, and the result names what failed", async () => {
     const {
@@ -53,6 +63,25 @@ describe("transactions on a node", () => {
     assert.equal((await create("refused")).ok, false);
     await assert.rejects(create("made", 2), { code: "id-reused" });
     assert.deepEqual(await valuesOf("once"), [undefined]);
+  });
+
+  test("a first attempt that a proxy sends twice is not refused because of its own commit", async () => {
+    const writes = ["twice 1", "twice 2"].map((key) => ({ bucket, key, value: "MQ==", ifAbsent: true }));
+    const send = () => post({ writes, firstAttempt: true }, { "Idempotency-Key": "twice" });
+    const first = await send();
+    assert.equal(first.results.length, 2);
+    assert.deepEqual(await send(), first);
+  });
+
+  test("each write expires by its own ttl", async () => {
+    const ttls = { short: 1, brief: "1ms", long: "1h" };
+    await db.transaction((tx) => {
+      for (const [key, ttl] of Object.entries(ttls)) tx.put(bucket, key, 1, { ttl });
+    });
+    await eventually(
+      () => db.transaction((tx) => tx.getMany(bucket, Object.keys(ttls))),
+      (reads) => reads.map(({ found }) => found).join() === "false,false,true",
+    );
   });
 
   test("concurrent transfers all count", async () => {
@@ -131,10 +160,6 @@ describe("transactions on a node", () => {
   test("the client and the route refuse a mistake with its place", async () => {
     const address = { bucket, key: "never" };
     const write = { ...address, value: "MQ==" };
-    const post = async (body: object) => {
-      const sent = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
-      return ((await (await fetch(`${node.url}/v1/transaction`, sent)).json()) as { detail: string }).detail;
-    };
     const mistakes: [object, RegExp][] = [
       [{ writes: [write, { ...write, bucket: "plain" }] }, /writes\[1\]: the bucket "plain" is not agreed/],
       [{ writes: [{ ...write, ifAbsend: true }] }, /writes\[0\]: unknown field "ifAbsend"; did you mean ifAbsent/],
@@ -148,9 +173,9 @@ describe("transactions on a node", () => {
     ];
     for (const [items, message] of mistakes) {
       await assert.rejects(db.transact(items as TransactItems), { name: "BadRequestError", message });
-      assert.match(await post(items), message);
+      assert.match((await post(items)).detail, message);
     }
-    assert.match(await post({ writes: [write], reads: [address] }), /or reads alone/);
+    assert.match((await post({ writes: [write], reads: [address] })).detail, /or reads alone/);
     assert.deepEqual(await valuesOf("never"), [undefined]);
   });
 

@@ -12,7 +12,7 @@ export const TRANSACTIONS: Lesson = {
   lead: "A journey has two flights, and each has one seat left. One seat without the other is worth nothing.",
   moral: {
     text: "Keys that must change together go into one transaction. A batch only saves requests.",
-    code: "const { ok } = await db.transact({\n  writes: ['out', 'back'].map((key) => ({\n    bucket: 'seats', key, value: 'Ada', ifAbsent: true,\n  })),\n})",
+    code: "const { ok } = await db.transact({\n  writes: ['out', 'back'].map((key) => ({\n    bucket: 'seats', key,\n    value: 'Ada', ifAbsent: true,\n  })),\n})",
   },
   async prepare(lab) {
     const journey = (): [string, string] => [lab.unused("out"), lab.unused("back")];

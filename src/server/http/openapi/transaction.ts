@@ -89,7 +89,7 @@ function bodySchema(limits: Limits): Json {
       firstAttempt: {
         type: "boolean",
         description:
-          "true: this Idempotency-Key was never sent before. A refusal is then not remembered, which saves a write.",
+          "true: this Idempotency-Key was never sent before. A refusal is then not remembered, which keeps a busy key small.",
       },
     },
   };
