@@ -7,7 +7,6 @@
  */
 import type { Level } from "../../core/config/limits.js";
 import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
-import { dueAtMs } from "../../core/crdt/agreed-expiry.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
 import { bytesOfView, type Content, USE_A_ROW, type View } from "../../core/crdt/lattice.js";
 import type { Delete, Op, Put } from "../../core/crdt/operation.js";
@@ -17,6 +16,7 @@ import { LargeKeyWarnings } from "../../core/replica/large-keys.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Step } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
+import { timeOfDraft } from "./draft-time.js";
 import { editedJsonOf, lazyValueIn } from "./json-entries.js";
 import { type KeyTurn, KeyTurns } from "./key-turns.js";
 import type { Target } from "./keyspace.js";
@@ -139,23 +139,13 @@ export class KeyChanges {
   }
 
   draftOf({ kind }: Target, { contents: [content], collection }: View): Draft {
-    const nowMs = this.timeOfDraft(kind, content);
+    const nowMs = timeOfDraft(this.edge, kind, content);
     const value = collection && "toValue" in collection ? collection.toValue() : content && lazyValueIn(content);
     if (content !== undefined && value === undefined) {
       throw new Refusal(`WRONGTYPE this key was written over HTTP, and is no valid ${content.contentType}`);
     }
     const ownerLooks = kind === "redis" && this.edge.node.redisPeers.knowLookingEdits();
     return new Draft(unlessExpired(value, nowMs), nowMs, this.edge.limits.valueBytesMax, ownerLooks);
-  }
-
-  /**
-   * The time at which commands see a key. An agreed key that a read has found has not expired, whatever this node's clock
-   * says, so the time stays before its expiry. While a member of an earlier release may be its proposer, only the clock tells.
-   */
-  private timeOfDraft(kind: Target["kind"], content: Content | undefined): number {
-    const nowMs = Math.floor(this.edge.wallMs());
-    const dueMs = kind === "agreed" && content !== undefined ? dueAtMs(content) : undefined;
-    return dueMs !== undefined && dueMs <= nowMs && this.edge.node.expiryRefusal() === undefined ? dueMs - 1 : nowMs;
   }
 
   private save(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {

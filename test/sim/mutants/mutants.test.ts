@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { changedFiles } from "./build.js";
+import { EXPIRY_MUTANTS } from "./expiry-mutants.js";
 import { FEED_MUTANTS } from "./feed-mutants.js";
 import { checkerOf, SEEDS_MAX } from "./hunt.js";
 import { DIRECTED_INDEX_MUTANTS } from "./index-mutants.js";
@@ -14,7 +15,7 @@ import { MUTANTS } from "./mutants.js";
 import { readKills } from "./record.js";
 
 test("every mutant applies to the build and still parses", async () => {
-  for (const mutant of [...MUTANTS, ...LAYOUT_MUTANTS, ...DIRECTED_INDEX_MUTANTS, ...FEED_MUTANTS]) {
+  for (const mutant of [...MUTANTS, ...LAYOUT_MUTANTS, ...DIRECTED_INDEX_MUTANTS, ...FEED_MUTANTS, ...EXPIRY_MUTANTS]) {
     const changed = changedFiles(mutant);
     assert.ok(changed.size > 0, mutant.name);
     for (const [file, text] of changed) {
