@@ -1,6 +1,6 @@
 /** Databases 1 to 15 and keys that are not text, while a cluster of release 0.2.0 is upgraded node by node. */
 import assert from "node:assert/strict";
-import { rmSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { test } from "node:test";
 import type * as clusterFile from "../../../src/server/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
@@ -38,6 +38,14 @@ test("databases come when all members know them, and then stay", { skip: reasonT
     await early.expect([`ZREMRANGEBYRANK z${key} 0 0`, 1]);
   }
   await early.expect(
+    ["RENAME a i", "+OK"],
+    ["DEL k", 1],
+    ["DBSIZE", 8],
+    ["FLUSHALL", "+OK"],
+    ["KEYS *", []],
+    ["SET k zero", "+OK"],
+  );
+  await early.expect(
     [["SET", "\xfe", "v"], /^-UNSUPPORTED .*start n3 with this release/],
     ["SELECT 1", /^-ERR DB index is out of range: .*start n3 with this release/],
     ["SET k one", /^-UNSUPPORTED/],
@@ -66,4 +74,28 @@ test("databases come when all members know them, and then stay", { skip: reasonT
   await cluster.start("n3");
   await eventually(async () => (await wiped.ask("GET k")) === "one");
   await wiped.expect(["SELECT 0", "+OK"], ["GET k", "zero"]);
+});
+
+test("exact keys are refused while a node of 0.2.0 runs, which would look for them elsewhere", {
+  skip: reasonToSkip(release),
+}, async (context) => {
+  const { cluster, nodes } = await createCluster(
+    paced({ nodes: 2, redis: { keys: "exact" } }, DETECTS_FAILURES_SLOWLY),
+  );
+  context.after(() => cluster.stop());
+  const [n1, n2] = nodes as [TestNode, TestNode];
+  const withoutLine = JSON.stringify({ ...JSON.parse(readFileSync(cluster.file, "utf8")), redis: undefined });
+  const config = (await moduleOf<typeof clusterFile>(release, "cluster-file.js")).parseClusterFile(
+    withoutLine,
+    cluster.file,
+  );
+  assert.ok(!Array.isArray(config));
+  n2.launch = { processFile: fileOf(release, "node-process.js"), config };
+  await cluster.start();
+  const client = await RawClient.to(Number(new URL(n1.url).port));
+  await client.expect(["MSET a 1 b 2", /^-NOREPLICAS .* of n2 differ in the line/]);
+  await cluster.kill("n2");
+  n2.launch = undefined;
+  await cluster.start("n2");
+  await eventually(async () => (await client.ask("MSET a 1 b 2")) === "+OK");
 });

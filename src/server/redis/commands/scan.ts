@@ -88,8 +88,10 @@ export async function existing(
   names: string[],
   type: string | undefined,
 ): Promise<string[]> {
-  // A listing has the expired keys of an agreed bucket too, because their expiry is inside the value.
-  if (type === undefined && session.node.keyspace.kindOf(bucket) !== "agreed") return names;
+  const { keyspace, edge } = session.node;
+  // Nodes of earlier releases list the expired keys of an agreed bucket too.
+  const mayHaveExpired = keyspace.kindOf(bucket) === "agreed" && edge.node.expiryRefusal() !== undefined;
+  if (type === undefined && !mayHaveExpired) return names;
   const fits = ({ value }: Draft) => Number(value !== undefined && (type ?? value.type) === value.type);
   const has = await inspect(session, session.db, names, fits);
   return names.filter((_, index) => has[index] === 1);

@@ -1,0 +1,125 @@
+/** `redis: { keys: exact }` in clusters of processes: atomic changes through all nodes, failover, and the way there. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Redis } from "ioredis";
+import { Deadline, eventually } from "../../eventually.js";
+import { DETECTS_FAILURES_SLOWLY } from "../../patience.js";
+import { startCluster } from "../../patient-cluster.js";
+import { ProcessCluster } from "../../process-cluster.js";
+import { RawClient } from "./harness.js";
+
+const portOf = (url: string): number => Number(new URL(url).port);
+
+test("exact keys at three nodes", async (context) => {
+  const cluster = await startCluster({ redis: "exact" }, DETECTS_FAILURES_SLOWLY);
+  context.after(() => cluster.stop());
+  const ports = cluster.urls.map(portOf);
+  const openAll = (): Promise<RawClient[]> => Promise.all(ports.map((port) => RawClient.to(port)));
+  const clients = await openAll();
+  const last = clients[2] as RawClient;
+
+  await context.test("no reader sees a part of a transaction, and none is lost", async () => {
+    const rounds = 8;
+    let isDone = false;
+    const write = async (client: RawClient, index: number): Promise<void> => {
+      for (let round = 0; round < rounds; round++) {
+        const replies = await client.pipeline(["MULTI", "DECR from", "INCR to", "EXEC", `MSET a ${index} b ${index}`]);
+        assert.match(String(replies.slice(3)), /^-(\d+),\1,\+OK$/);
+      }
+    };
+    const read = async (client: RawClient): Promise<void> => {
+      for (const deadline = new Deadline(); !isDone; deadline.check()) {
+        await client.expect(["MGET from to a b", /^-?(\d*),\1,(\d?),\2$/]);
+      }
+    };
+    const readers = await openAll();
+    const writing = Promise.all(clients.map(write)).finally(() => {
+      isDone = true;
+    });
+    await Promise.all([writing, ...readers.map(read)]);
+    await last.expect(["GET to", String(3 * rounds)]);
+  });
+
+  await context.test("of clients that race with RENAME, MSETNX or WATCH, exactly one wins", async () => {
+    const race = async (commands: (index: number) => string[]): Promise<string[]> => {
+      const replies = await Promise.all(clients.map((client, index) => client.pipeline(commands(index))));
+      return replies.map((own) => String(own.at(-1))).sort();
+    };
+    for (let round = 0; round < 3; round++) {
+      await last.pipeline(["FLUSHDB", "SET prize v"]);
+      assert.deepEqual(await race((index) => [`RENAME prize won${index}`]), [
+        "+OK",
+        ...Array(2).fill("-ERR no such key"),
+      ]);
+      assert.deepEqual(await race((index) => [`MSETNX own${index} v seat v`]), ["0", "0", "1"]);
+      await race(() => ["WATCH w0 w1 w2"]);
+      assert.deepEqual(await race((index) => ["MULTI", `INCR w${index}`, "EXEC"]), ["1", "null", "null"]);
+      await last.expect(["DBSIZE", 4]);
+    }
+  });
+
+  await context.test("a client that was given one node as a sentinel outlives it", async () => {
+    const redis = new Redis({ name: "any", db: 7, sentinels: [{ host: "127.0.0.1", port: ports[0] as number }] });
+    context.after(() => redis.disconnect());
+    redis.on("error", () => {});
+    await redis.mset("a", "1", "b", "2");
+    await cluster.kill("n1");
+    assert.deepEqual(await redis.mget("a", "b"), ["1", "2"]);
+    assert.equal(await redis.flushdb(), "OK");
+    assert.deepEqual(await redis.keys("*"), []);
+    redis.disconnect();
+  });
+
+  await context.test("without a majority, commands on all keys fail, and INFO still answers", async () => {
+    await cluster.kill("n2");
+    await eventually(async () => /s_down.*s_down/.test(String(await last.ask("SENTINEL sentinels any"))));
+    await last.expect(["KEYS *", /^-NOREPLICAS/], ["FLUSHDB", /^-NOREPLICAS/], ["INFO all", /# Keyspace\r\n$/]);
+  });
+});
+
+test("a cluster with merged keys refuses the line until they are exported, and then imports them", async (context) => {
+  const merged = { lines: ["buckets: { redis: { type: redis } }"] };
+  const exact = { lines: [...merged.lines, "redis: { keys: exact }"] };
+  const cluster = await ProcessCluster.create({ nodes: 3, ...merged });
+  context.after(() => cluster.close());
+  await cluster.startAll();
+  const open = (id: string): Promise<RawClient> => RawClient.to(portOf(cluster.url(id)));
+  const run = async (line: string, input?: string): Promise<string> => {
+    const { code, out, err } = await cluster.command(line.split(" "), input);
+    assert.equal(code, 0, err);
+    return out;
+  };
+  const restart = async (id: string, file: typeof merged): Promise<void> => {
+    if (cluster.running.includes(id)) await cluster.kill(id);
+    cluster.writeFile(cluster.file, file);
+    await cluster.start(id);
+    await cluster.allSeeAll();
+  };
+  const inDatabases = (commands: string[]): string[] => [0, 15].flatMap((db) => [`SELECT ${db}`, ...commands]);
+  const writes = ["SET s\xff \xfe EX 9000", "INCR n", "HSET h f \xfe", "EXPIRE h 9000", "SADD m a", "ZADD z 1.5 a"];
+  const reads = ["MGET s\xff n", "TTL n", "HGETALL h", "SMEMBERS m", "ZSCORE z a", "DBSIZE"];
+  const before = await open("n1");
+  await before.pipeline(["MURMUR.LEVEL w=ALL", ...inDatabases(writes)]);
+
+  await cluster.kill("n3");
+  cluster.writeFile(cluster.file, exact);
+  assert.match(await cluster.refusalOf("n3", cluster.file), /would hide.*murmur export redis.*murmur import/);
+  await restart("n3", merged);
+  const exported = await run("export redis");
+  await run("bucket clear redis --consistency ALL --yes");
+
+  await restart("n3", exact);
+  await before.expect(["SET k v", /^-NOREPLICAS .* of n3 differ in the line/]);
+  await (await open("n3")).expect(["KEYS *", /^-NOREPLICAS .* differ in the line/]);
+  await restart("n2", exact);
+  await restart("n1", exact);
+  await run("import - --bucket redis-exact", exported);
+  const after = await open("n2");
+  const expected = ["+OK", ["\xfe", "1"], -1, ["f", "\xfe"], ["a"], "1.5", 5];
+  assert.deepEqual(await after.pipeline(inDatabases(reads)), [...expected, ...expected]);
+  await after.expect(["HSETNX h g v", 1], ["TTL h", /^[89]\d{3}$/], ["TTL s\xff", /^[89]\d{3}$/]);
+
+  await cluster.kill("n2", "SIGTERM");
+  cluster.writeFile(cluster.file, merged);
+  assert.match(await cluster.refusalOf("n2", cluster.file), /put that line back/);
+});
