@@ -303,7 +303,7 @@ export class GroupingClock implements Clock {
   }
 }
 
-/** How long a decided state waits for others. Listings lack it meanwhile. */
+/** How long a decided state waits for others. Reads below a majority lack it meanwhile. */
 const LATE_MS = 20;
 
 export interface LateMergesParts {
