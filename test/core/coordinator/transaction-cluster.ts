@@ -14,6 +14,7 @@ import type { View } from "../../../src/core/crdt/lattice.js";
 import { ALL_ROWS, keyOfRow, stateOfRecord } from "../../../src/core/replica/rows.js";
 import type { Step } from "../../../src/core/rpc/agreement-messages.js";
 import { readMessage } from "../../../src/core/rpc/codec.js";
+import type { Message } from "../../../src/core/rpc/messages.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { Reader, textOf, utf8 } from "../../../src/util/bytes.js";
 
@@ -50,19 +51,28 @@ export class TransactionCluster extends SimCluster {
     this.member(at).transact({ writes: [], checks: [], deadlineMs: 2000, ...request }, done);
   }
 
-  /** Kills the coordinator of a transaction as it sends the first step of this kind. It must own no keys. */
-  abandon(at: string, before: Step["kind"], request: Partial<TransactRequest>): void {
+  /** Makes the network lose some messages, until the returned function is called. */
+  lose(isLost: (message: Message) => boolean): () => void {
     const { network } = this;
     const depart = network.depart.bind(network);
-    let isReached = false;
-    network.depart = (from, to, frames) => {
-      const messages = frames.map((frame) => readMessage(new Reader(frame.subarray(HEADER_BYTES))));
-      if (messages.some((message) => message.kind === "propose" && message.step?.kind === before)) isReached = true;
-      else depart(from, to, frames);
+    const arrives = (frame: Uint8Array) => !isLost(readMessage(new Reader(frame.subarray(HEADER_BYTES))));
+    network.depart = (from, to, frames) => depart(from, to, frames.filter(arrives));
+    return () => {
+      network.depart = depart;
     };
+  }
+
+  /** Kills the coordinator of a transaction as it sends the first step of this kind. It must own no keys. */
+  abandon(at: string, before: Step["kind"], request: Partial<TransactRequest>): void {
+    let isReached = false;
+    const heal = this.lose((message) => {
+      const isStep = message.kind === "propose" && message.step?.kind === before;
+      isReached ||= isStep;
+      return isStep;
+    });
     this.begin(at, request);
     this.runUntil(() => isReached);
-    network.depart = depart;
+    heal();
     this.crash(at);
     this.start(at);
     this.run(100);

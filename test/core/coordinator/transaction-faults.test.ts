@@ -3,6 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { altered } from "../../../src/core/cluster-log/alter.js";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
+import { agreed } from "../../../src/core/crdt/agreed.js";
+import { ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
+import { stateInRecord } from "../../../src/core/replica/derived.js";
 import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { Follower } from "./feed-cluster.js";
@@ -50,6 +53,28 @@ for (const [step, value] of DEATHS) {
     const [outcome, found] = [cluster.transact("n1", call), cluster.readTogether("n2", KEYS)];
     assert.ok(outcome.ok && found.ok);
     for (const { context } of found.views) assert.deepEqual(context, outcome.context);
+  });
+}
+
+for (const value of [VALUE, undefined]) {
+  test(`a decision that only one replica has accepted is ${value ? "completed" : "barred"} for all keys`, () => {
+    const cluster = clusterOf();
+    const hasRecord = (state: Uint8Array | undefined) =>
+      state !== undefined && agreed.decode(state)?.slot?.kind === "record";
+    const heal = cluster.lose((message) => message.kind === "accept" && hasRecord(message.proposals[0]?.state));
+    const outcome = cluster.transact("n4", { writes, deadlineMs: 150 });
+    assert.ok(!outcome.ok && outcome.failure.mayHaveApplied);
+    const acceptedAt = (node: string) => cluster.disk(node).scan(ALL_AGREEMENTS.from, ALL_AGREEMENTS.to, 10, 10_000);
+    const minority = cluster.ids.filter((node) =>
+      acceptedAt(node).some((record) => hasRecord(stateInRecord(record.key, record.value))),
+    );
+    assert.equal(minority.length, 1);
+    cluster.crash(cluster.members.find((node) => minority.includes(node) === (value === undefined)) as string);
+    heal();
+    cluster.run(3000);
+    assert.deepEqual(cluster.values("n4", KEYS), [value, value, value]);
+    cluster.startAll();
+    for (const node of cluster.members) assert.deepEqual(cluster.values(node, KEYS), [value, value, value]);
   });
 }
 
@@ -109,8 +134,7 @@ for (const [step, value] of [
 }
 
 test("a node that stops in order leaves no locks behind", () => {
-  const cluster = clusterOf();
-  cluster.network.slow("n4", 10);
+  const cluster = clusterOf({ commitMs: 20 });
   assert.equal(kindOf(cluster.transact("n4", { writes })), "ok");
   cluster.stop("n4", () => {});
   cluster.run(1000);

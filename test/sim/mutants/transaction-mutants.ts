@@ -33,11 +33,6 @@ export const WALKED_MUTANTS: readonly Mutant[] = [
     edits: [{ file: SINGLE, find: "return this.waitFor(slot);", replace: ";" }],
   },
   {
-    name: "writes-drop-records",
-    defect: "a single write of the first key loses the record of a commit",
-    edits: [{ file: RULES, find: "...content,", replace: "...content, slot: undefined," }],
-  },
-  {
     name: "no-bar",
     defect: "an attempt can commit after its locks were dropped",
     edits: [{ file: STEPS, find: " || isBarred(cell, attempt)", replace: "" }],
@@ -79,17 +74,6 @@ export const WALKED_MUTANTS: readonly Mutant[] = [
     edits: [{ file: "core/replica/acceptor.js", find: "inRow?.slot !== undefined", replace: "false" }],
   },
   {
-    name: "silence-means-abort",
-    defect: "locks are dropped when the decision has no answer",
-    edits: [
-      {
-        file: COORDINATOR,
-        find: "this.giveUp(attempt, end.failure);",
-        replace: "{ this.dropLocks(attempt); this.done(unknown(end.failure)); }",
-      },
-    ],
-  },
-  {
     name: "locks-below-the-version",
     defect: "a late lock is taken although its key has a later version",
     edits: [
@@ -105,6 +89,24 @@ export const WALKED_MUTANTS: readonly Mutant[] = [
 
 /** Walks meet these seldom or never. */
 export const DIRECTED_MUTANTS: readonly DirectedMutant[] = [
+  {
+    name: "silence-means-abort",
+    defect: "locks are dropped when the decision has no answer",
+    killedBy: ["core/coordinator/transaction-faults.test", "has accepted is completed"],
+    edits: [
+      {
+        file: COORDINATOR,
+        find: "this.giveUp(attempt, end.failure);",
+        replace: "{ this.dropLocks(attempt); this.done(unknown(end.failure)); }",
+      },
+    ],
+  },
+  {
+    name: "writes-drop-records",
+    defect: "a single write of the first key loses the record of a commit",
+    killedBy: ["core/coordinator/transaction-faults.test", "deletes keep the record"],
+    edits: [{ file: RULES, find: "...content,", replace: "...content, slot: undefined," }],
+  },
   {
     name: "verdict-keeps-first-lock",
     defect: "a verdict leaves the lock that exempts its attempt from the bar",
