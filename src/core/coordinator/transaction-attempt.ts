@@ -109,7 +109,9 @@ export function sendWhenFree(
   const send = (): void =>
     sendStep(parts, order, time, (end) => {
       const slot = blockerIn(end);
-      if (slot === undefined || (slot.kind === "lock" && compareStamps(slot.since, since) < 0)) done({ ...end, row });
+      // An older lock gets a second look, since it often belongs to the client's last commit and is about to go.
+      const givesWay = slot?.kind === "lock" && compareStamps(slot.since, since) < 0 && waiter.isWaitingFor(slot);
+      if (slot === undefined || givesWay) done({ ...end, row });
       else waiter.wait(slot, (failure) => (failure === undefined ? send() : done({ failure, row })));
     });
   send();
