@@ -17,7 +17,7 @@ import { highestTimeUs, lastStampOf } from "../crdt/causal-context.js";
 import { hasWaitingChange, type Lock, type Slot } from "../crdt/slot.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
-import type { AgreedRequest, AgreementAnswer, AgreementReply } from "../rpc/agreement-messages.js";
+import type { AgreedRequest, AgreementAnswer, AgreementReply, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 import type { AgreedCells } from "./agreed-cells.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
@@ -48,19 +48,19 @@ export function isAgreed(parts: Pick<CoordinatorParts, "latticeOf">, bucket: str
   return parts.latticeOf(bucket).tag === agreed.tag;
 }
 
-/**
- * Brings a cell to a decided state, if it has one that is only accepted or is due to expire. Then it calls `onAnswered`,
- * and finishes the transaction in the cell's slot.
- */
-export function settle(
-  parts: CoordinatorParts,
+/** Reads a cell as its proposer. That decides a state which is only accepted, and the expiry of a value that is due. */
+export function proposeRead(
   cells: AgreedCells,
   row: Uint8Array,
   timeoutMs: number,
-  onAnswered?: () => void,
+  done: (reply: ProposeReply) => void,
 ): void {
-  cells.propose({ ...READING, row, version: NO_VERSION, isRepeated: false, timeoutMs }, ({ state }) => {
-    onAnswered?.();
+  cells.propose({ ...READING, row, version: NO_VERSION, isRepeated: false, timeoutMs }, done);
+}
+
+/** Brings a cell to a decided state, if it has one that is only accepted, and finishes the transaction in its slot. */
+export function settle(parts: CoordinatorParts, cells: AgreedCells, row: Uint8Array, timeoutMs: number): void {
+  proposeRead(cells, row, timeoutMs, ({ state }) => {
     const slot = state === undefined ? undefined : agreed.decode(state)?.slot;
     if (slot !== undefined) finish(parts, row, slot, new RequestTime(parts.clock, timeoutMs), () => {});
   });

@@ -31,6 +31,7 @@ import {
   tokenOfRow,
 } from "../replica/rows.js";
 import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
+import { isAgreed } from "./agreement.js";
 import { type BatchingParts, batch, withSharedMessages } from "./batch.js";
 import {
   type CoordinatorParts,
@@ -43,6 +44,7 @@ import {
   type RestartOptions,
   refusalOf,
 } from "./coordinator.js";
+import { EXPIRIES_AT_ONCE_MAX } from "./expire.js";
 import { countedAnswers, planFor } from "./quorum.js";
 import { QuorumRequest } from "./quorum-request.js";
 
@@ -190,7 +192,7 @@ class ListPath {
   private rowsSeen = 0;
   private width = 1;
   /** How many keys on which the owners differ are read at once. */
-  private disputedMax = Number.POSITIVE_INFINITY;
+  private disputedMax: number;
 
   constructor(
     private readonly alone: CoordinatorParts,
@@ -200,6 +202,7 @@ class ListPath {
     const { bucket, after } = request;
     const parts = withSharedMessages(alone, () => {});
     this.parts = parts;
+    this.disputedMax = isAgreed(parts, bucket) ? EXPIRIES_AT_ONCE_MAX : Number.POSITIVE_INFINITY;
     this.placement = parts.ring.placementOf(bucket);
     this.time = new RequestTime(parts.clock, request.deadlineMs);
     this.cursor =

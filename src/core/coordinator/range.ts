@@ -26,7 +26,7 @@ import { isDue } from "../crdt/agreed-expiry.js";
 import { ClearMark } from "../crdt/clear-mark.js";
 import type { View } from "../crdt/lattice.js";
 import type { AnyLattice } from "../crdt/registry.js";
-import { type Row, type RowLattice, rowOf } from "../crdt/row.js";
+import { type Cell, type Row, type RowLattice, rowOf } from "../crdt/row.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
@@ -43,6 +43,7 @@ import {
   type RestartOptions,
   refusalOf,
 } from "./coordinator.js";
+import { EXPIRIES_AT_ONCE_MAX } from "./expire.js";
 import { countedAnswers, type NoPlan, type Plan, planFor, quorumOf } from "./quorum.js";
 import { read } from "./read.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
@@ -222,10 +223,10 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   protected answer(): void {
     const { oldestUs: createdAtUs } = this.answerAges;
     const nowMs = this.parts.hybridClock.nowMs();
-    if (this.cellLattice.tag === agreed.tag) this.noteDueCells(nowMs);
+    const cells = this.cellLattice.tag === agreed.tag ? this.noteDueCells(nowMs) : this.tally.merged;
     this.done({
       ...this.report(),
-      cells: this.tally.merged,
+      cells,
       createdAtUs,
       next: this.cut,
       unsettled: this.unsettledSorts(),
@@ -233,12 +234,22 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     });
   }
 
-  private noteDueCells(nowMs: number): void {
-    for (const { sort, state } of this.tally.merged) {
+  /** Counts the cells that are due as unsettled. Returns the cells of the page, which is cut shorter if too many are due. */
+  private noteDueCells(nowMs: number): Row<unknown> {
+    const { merged } = this.tally;
+    const { isReverse } = this.request;
+    let due = 0;
+    for (const [index, { sort, state }] of (isReverse ? merged.toReversed() : merged).entries()) {
       if (!isDue(state as Agreed, nowMs)) continue;
       const row = rowWithSort(this.from, sort);
+      if (++due > EXPIRIES_AT_ONCE_MAX) {
+        const kept = isReverse ? merged.slice(-index) : merged.slice(0, index);
+        this.cut = isReverse ? rowWithSort(this.from, (kept[0] as Cell<unknown>).sort) : row;
+        return kept;
+      }
       this.unsettled.set(bytesToMapKey(row), row);
     }
+    return merged;
   }
 
   private unsettledSorts(): Uint8Array[] {

@@ -11,7 +11,7 @@ import type { StateRecord } from "../cluster-log/records.js";
 import type { ClusterConfig } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import { AgreedCells } from "../coordinator/agreed-cells.js";
-import { settle } from "../coordinator/agreement.js";
+import { proposeRead, settle } from "../coordinator/agreement.js";
 import type { AskAllParts } from "../coordinator/ask-all.js";
 import { BackupHold } from "../coordinator/backup-hold.js";
 import { CircuitBreaker, withCircuitBreaker } from "../coordinator/circuit-breaker.js";
@@ -482,9 +482,13 @@ function openRepair(opened: Opened) {
     () => hybridClock.actor,
     hasAgreedBuckets,
   );
-  const settleCell = (row: Uint8Array, onAnswered?: () => void): void =>
-    settle(all().coordinators.single, all().coordinators.agreedCells, row, config.limits.requestDeadlineMs, onAnswered);
-  const expirySweep = new ExpirySweep({ hybridClock, settle: settleCell, later: (step) => node.turn.later(step) });
+  const settleCell = (row: Uint8Array): void =>
+    settle(all().coordinators.single, all().coordinators.agreedCells, row, config.limits.requestDeadlineMs);
+  const expirySweep = new ExpirySweep({
+    hybridClock,
+    settle: (row, onEnd) => proposeRead(all().coordinators.agreedCells, row, config.limits.requestDeadlineMs, onEnd),
+    later: (step) => node.turn.later(step),
+  });
   const tombstoneCollection = new TombstoneCollection({ ...shared, expirySweep });
   const agreementUpkeep = new AgreementUpkeep({ ...shared, settle: settleCell }, hasAgreedBuckets);
   const missesPromises = () => agreementJoin.isPending;

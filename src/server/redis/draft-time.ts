@@ -1,4 +1,6 @@
-/** The time at which commands see a key. */
+/**
+ * The time at which commands see a key.
+ */
 import { dueAtMs } from "../../core/crdt/agreed-expiry.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { NodeApi } from "../../core/node/node-api.js";

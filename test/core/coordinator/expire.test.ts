@@ -9,7 +9,7 @@ import { jsonOf, stringValue } from "../../../src/core/crdt/redis-value.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { SimRandom } from "../../../src/sim/random.js";
-import { utf8 } from "../../../src/util/bytes.js";
+import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { below, between, happens, pick } from "../../../src/util/seeded-random.js";
 import { SEED } from "../../seed.js";
 import { putOf } from "../indexed-cluster.js";
@@ -59,6 +59,28 @@ for (const [observer, finds] of Object.entries(OBSERVERS)) {
     assert.deepEqual(cluster.entriesAt("n1"), []);
   });
 }
+
+test("a range through many cells that are due can answer with a part, and skips no living cell", () => {
+  for (const isReverse of [false, true]) {
+    // Under this limit a range answers after its first page, as it does when its time is mostly over.
+    const limits = { reapIntervalMs: HOUR_MS, listRowsMax: 100 };
+    const cluster = new ExpiringCluster({ limits }, { type: "row", cells: "register" });
+    const sorts = Array.from({ length: 210 }, (_, n) => `${100 + n}`);
+    const writes = sorts.map((sort, n) => ({ ...putOf("k", n, n % 2 ? 1 : undefined), sort: utf8(sort) }));
+    assert.ok(cluster.batch("n1", { reads: [], writes }).writes.every(({ ok }) => ok));
+    cluster.run(1000);
+    const asked = { ...READ, from: undefined, to: undefined, cellsMax: 1000, isReverse };
+    const part = cluster.range("n1", asked);
+    assert.ok(part.ok && part.next !== undefined);
+    const rest = cluster.range("n1", { ...asked, [isReverse ? "to" : "from"]: part.next });
+    assert.ok(rest.ok && rest.next === undefined);
+    const found = [...part.cells, ...rest.cells].map(({ sort }) => textOf(sort));
+    assert.deepEqual(
+      isReverse ? found.reverse() : found,
+      sorts.filter((_, n) => n % 2 === 0),
+    );
+  }
+});
 
 test("an expiry makes a version of its own, and keeps the fencing token and the ids of changes", () => {
   const cluster = new ExpiringCluster();

@@ -149,7 +149,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
     name: "together-on-one-state",
     defect: "changes that are decided together are all made on the state before them",
     killedBy: { nodes: 5, seed: 3 },
-    edits: [{ file: JUDGE, find: "judge(state, request, moment)", replace: "judge(current, request, moment)" }],
+    edits: [{ file: JUDGE, find: "? current : state, request", replace: "? current : current, request" }],
   },
   {
     name: "answers-of-a-lost-state",

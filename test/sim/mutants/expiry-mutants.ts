@@ -32,7 +32,7 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "range-expires-by-its-clock",
     defect: "a range leaves out due cells without consensus",
-    edits: [{ file: "core/coordinator/range.js", find: "this.noteDueCells(nowMs);", replace: ";" }],
+    edits: [{ file: "core/coordinator/range.js", find: "this.noteDueCells(nowMs)", replace: "this.tally.merged" }],
     killedBy: [CLUSTERS, "what a range has seen"],
   },
   {
