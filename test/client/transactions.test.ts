@@ -188,6 +188,7 @@ describe("transactions on a node", () => {
     assert.match(again.stderr, /does not hold for accounts\/exact/);
     const { stdout } = await run('{"reads":[{"bucket":"accounts","key":"exact"}]}');
     assert.match(stdout, /^accounts\/exact\t\S+\t\{"id":1726275868403174266\}\n$/);
+    assert.match((await run('{"reads":[{"bucket":"accounts","key":"a","sort":"s"}]}')).stderr, /reads\[0\]\.sort/);
     for (const wrong of ["{", "[]", '{"writes":[1]}']) assert.equal((await run(wrong)).code, 2, wrong);
   });
 });

@@ -100,6 +100,11 @@ async function printReads(cluster: Cluster, fields: Fields, { json }: TransactOp
   const answer = await cluster.ask({ method: "POST", path: "/v1/transaction", isRepeatable: true, headers, body });
   if (answer.status === 404)
     throw new CommandFailure(EXIT.levelNotMet, `${answer.url} does not know transactions: upgrade all nodes`);
+  if (answer.status === 400) {
+    // `problemFailure` would call a field of the file by the name of an option, which this command does not have.
+    const problem = jsonOf(answer) as { detail?: string };
+    throw new CommandFailure(EXIT.usage, `bad-request: ${problem.detail}`, problem);
+  }
   if (answer.status !== 200) throw problemFailure(answer);
   const { results } = jsonOf(answer) as { results: readonly (Partial<Sibling> & { readonly context?: string })[] };
   for (const [index, read] of (fields.reads as readonly TransactionKey[]).entries()) {
