@@ -24,3 +24,9 @@ test("init writes the buckets locks and redis, unless the data have ordinary one
   cpSync(cluster.node("n1").folder, join(project, "data", "n1"), { recursive: true });
   assert.equal(await lineAfterInit(project), "{ type: register },{ type: register }");
 });
+
+test("init --redis exact turns the line on", async () => {
+  const folder = temporaryFolder();
+  assert.equal((await murmurIn(folder, ["init", "--redis", "exact"])).code, 0);
+  assert.match(readFileSync(join(folder, "cluster.yaml"), "utf8"), /^redis: \{ keys: exact \}$/m);
+});
