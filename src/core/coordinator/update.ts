@@ -68,8 +68,6 @@ export class UpdatePath {
   /** Owners that were asked, and may have made the change. */
   private readonly undecided = new Set<NodeId>();
   private isUpdated = false;
-  /** Whether only this node's replica was read, which is a quorum together with the first candidate alone. */
-  private hasReadOnlyHere = false;
   private readonly candidates: NodeId[];
   /** Why each owner did not make the change. */
   private readonly reasons = new Map<NodeId, Reason>();
@@ -101,35 +99,9 @@ export class UpdatePath {
     const change = { row: this.row, op, context, id, known: undefined, hasRead: false };
     const lattice = this.parts.latticeOf(bucket);
     if (id !== undefined || lattice.readsFirst(op, context)) {
-      if (found !== undefined) this.askWith(lattice, change, found);
-      else if (op.kind === "edit-redis" && this.isQuorumWithFirstCandidate) this.readHere(lattice, change);
-      else this.readFirst(lattice, change);
+      if (found === undefined) this.readFirst(lattice, change);
+      else this.askWith(lattice, change, found);
     } else this.askNext(change);
-  }
-
-  /** Whether this node and the owner that will make the change are two replicas, and the read needs no more. */
-  private get isQuorumWithFirstCandidate(): boolean {
-    const needsTwo = this.request.level === "QUORUM" && quorumOf(this.owners.length) === 2;
-    return needsTwo && this.candidates.indexOf(this.parts.self) > 0;
-  }
-
-  /**
-   * Reads only this node's replica. The owner merges that state with its own before the change, so a read of the owner
-   * would cost a round trip and add nothing.
-   */
-  private readHere(lattice: AnyLattice, change: RowChange): void {
-    const { parts, calls } = this;
-    const createdAtUs = parts.entryAges.nowUs();
-    const { step } = parts.ring;
-    calls.send(parts.self, { kind: "read", rows: [this.row] }, (reply) => {
-      if (reply === undefined || calls.isFinished) return;
-      const answer = reply.kind === "read-reply" ? reply.answers[0] : undefined;
-      const counts = answer?.isReady === true && answer.status !== "damaged" && parts.ring.step === step;
-      if (!counts) return this.readFirst(lattice, change);
-      this.hasReadOnlyHere = true;
-      const known = answer.state === undefined ? undefined : { state: answer.state, createdAtUs };
-      this.askOne(this.candidates.shift() as NodeId, { ...change, known, hasRead: true });
-    });
   }
 
   private readFirst(lattice: AnyLattice, change: RowChange): void {
@@ -183,10 +155,6 @@ export class UpdatePath {
   }
 
   private askNext(change: RowChange): void {
-    if (this.hasReadOnlyHere) {
-      this.hasReadOnlyHere = false;
-      return this.readFirst(this.parts.latticeOf(this.request.bucket), { ...change, known: undefined, hasRead: false });
-    }
     const owner = this.candidates.shift();
     if (owner === undefined) this.giveUp();
     else this.askOne(owner, change);

@@ -8,7 +8,6 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
-import { messageIn } from "../../core/coordinator/datacenter-cluster.js";
 
 const INCR: Op = { kind: "edit-redis", nowMs: 0, edits: [{ kind: "add", type: "string", name: "", by: "1" }] };
 const set = (text: string): Op => ({
@@ -54,42 +53,6 @@ test("an owner that has missed a SET counts on from it", () => {
     cluster.network.heal();
     assert.deepEqual([write(away, INCR), get(away)], ["51", "51"]);
   }
-});
-
-/** Three replicas that have the value 1, in the order in which they are asked to make an edit. */
-function replicasInOrder() {
-  const { cluster, write } = clusterOf({ limits: { hintRowsMax: 0 } });
-  cluster.startAll();
-  const outcome = cluster.write("n1", requestOf(INCR, "ALL"));
-  assert.ok(outcome.ok);
-  const [first, second] = outcome.replicas.map(({ node }) => node) as [string, string];
-  const setWithout = (away: string, text: string) => {
-    const others = cluster.ids.filter((node) => node !== away);
-    cluster.network.partition([[away], others]);
-    assert.equal(write(others[0] as string, set(text)), "OK");
-    cluster.network.heal();
-  };
-  return { cluster, write, setWithout, first, second };
-}
-
-test("a replica sends its own state with an edit, and reads no other node", () => {
-  const { cluster, write, setWithout, first, second } = replicasInOrder();
-  setWithout(first, "50");
-  const kinds: string[] = [];
-  const depart = cluster.network.depart.bind(cluster.network);
-  cluster.network.depart = (from, to, frames) => {
-    for (const { message } of frames.map((frame) => messageIn({ frame })))
-      if (message.kind === "read" || message.kind === "update-reply") kinds.push(message.kind);
-    depart(from, to, frames);
-  };
-  assert.deepEqual([write(second, INCR), kinds], ["51", ["update-reply"]]);
-});
-
-test("if the first owner cannot make an edit, a quorum is read for the next one", () => {
-  const { cluster, write, setWithout, first, second } = replicasInOrder();
-  setWithout(second, "50");
-  cluster.disk(first).fail(1, "full");
-  assert.equal(write(second, INCR), "51");
 });
 
 test("a SET through a node whose clock is behind replaces what was written before", () => {
