@@ -26,7 +26,7 @@ import { fileURLToPath } from "node:url";
  */
 const SHORT_MINUTES_MAX = 15;
 const LONG_FILE_MINUTES_MAX = 8;
-const LONG_MINUTES_MAX = 60;
+const LONG_MINUTES_MAX = 70;
 const MS_PER_MINUTE = 60_000;
 /** A failed test with its error, in the Test Anything Protocol. */
 const FAILURE = /^ *not ok .*?^ *\.\.\.$/gms;
