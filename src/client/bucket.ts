@@ -192,9 +192,17 @@ export class ClientBucket implements Bucket {
   private get lockKeys(): LockKeys {
     const shared = { ...this.shared, ...this.shared.lockAdmission, levels: NO_LEVELS };
     const bucket = new ClientBucket(shared, this.name, 0);
+    const { knownNodes } = shared;
+    let isBucketKnown = knownNodes.hasCells(this.name) !== undefined;
     return {
-      read: (key, signal) => bucket.get(key, { consistency: "QUORUM", signal }),
-      write: (key, lease, version) => bucket.putIfVersion(key, lease, { version }),
+      read: async (key, signal) => {
+        // The write that follows depends on the ttl of the bucket, which may be a new one.
+        if (!isBucketKnown) await learnBuckets(shared, { signal });
+        isBucketKnown = true;
+        return await bucket.get(key, { consistency: "QUORUM", signal });
+      },
+      write: (key, lease, version) =>
+        bucket.putIfVersion(key, lease, { version, ttl: ttlOfLockKey(lease.ttlMs, knownNodes.ttlMsOf(this.name)) }),
       remove: (key, version) => ifMet(bucket.delete(key, { version }), true),
       ageMs: (version, signal) => ageMsOf(shared, version, signal),
     };
@@ -470,6 +478,15 @@ function conditionOf(version: string | undefined): PutOptions {
 
 /** The default `clockSkewMsMax` of the nodes. Those before release 0.2.0 do not say what theirs is. */
 const CLOCK_SKEW_MS_MAX = 10_000;
+
+/**
+ * The ttl for the key of a lock, if that of its bucket could delete it while it is held. Other locks get none, because
+ * nodes of earlier releases would refuse it.
+ */
+function ttlOfLockKey(leaseMs: number, bucketTtlMs: number | undefined): number | undefined {
+  const neededMs = Math.ceil(leaseMs) + CLOCK_SKEW_MS_MAX;
+  return (bucketTtlMs ?? neededMs) < neededMs ? neededMs : undefined;
+}
 
 /** For how long a version has certainly been there. The clock is asked anew: one that was read earlier may have been set. */
 async function ageMsOf(shared: ClientParts, version: string, signal: Abort): Promise<number> {

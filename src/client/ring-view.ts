@@ -67,6 +67,7 @@ export interface RingFacts {
 interface Bucket<Node> {
   readonly type: string;
   readonly hasCells: boolean;
+  readonly ttlMs: number | undefined;
   /** The owners of each partition, in preference order. */
   readonly owners: readonly (readonly Node[])[];
 }
@@ -83,10 +84,11 @@ export class RingView<Node> {
     const members = new Map(cluster.nodes.map(({ node }) => [node, nodeOf(node)]));
     const placed = ring.placements.map(({ owners }) => owners.map((row) => row.flatMap((id) => members.get(id) ?? [])));
     const texts = ring.placements.map(({ replication }) => canonical(replication));
-    const bucketOf = ({ type, cells, writes, replication, placement }: Omit<BucketFacts, "bucket">): Bucket<Node> => {
+    const bucketOf = (facts: Omit<BucketFacts, "bucket">): Bucket<Node> => {
+      const { type, cells, writes, ttlMs, replication, placement } = facts;
       const owners = placed[placement ?? texts.indexOf(canonical(replication))];
       if (owners?.length !== ring.partitions) throw new Error("a bucket has no placement");
-      return { type: writes ?? cells ?? type, hasCells: cells !== undefined, owners };
+      return { type: writes ?? cells ?? type, hasCells: cells !== undefined, ttlMs, owners };
     };
     this.defaults = bucketOf(cluster.defaults);
     this.buckets = new Map(cluster.buckets.map((facts) => [facts.bucket, bucketOf(facts)]));
@@ -101,6 +103,10 @@ export class RingView<Node> {
   /** Whether a bucket is of type `row`; undefined if the cluster has not named it. */
   hasCells(bucket: string): boolean | undefined {
     return this.buckets.get(bucket)?.hasCells;
+  }
+
+  ttlMsOf(bucket: string): number | undefined {
+    return (this.buckets.get(bucket) ?? this.defaults).ttlMs;
   }
 
   /** The type of a bucket; for rows, the type of their cells. `agreed`: the bucket has `writes: agreed`. */

@@ -1,0 +1,22 @@
+/** Locks in a bucket whose values expire, on a real node. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { eventually } from "../eventually.js";
+import { startOneNode } from "../one-node.js";
+
+test("a lock outlives the ttl of its bucket, also after a renewal", async (context) => {
+  const node = await startOneNode("buckets: { jobs: { writes: agreed, ttl: 20ms } }");
+  context.after(() => node.stop());
+  const jobs = node.db.bucket("jobs");
+  const held = await jobs.lock("leader", { ttl: "1h" });
+  for (let renewals = 0; renewals < 2; renewals++) {
+    await jobs.put("later", 1);
+    await eventually(
+      () => jobs.get("later"),
+      ({ found }) => !found,
+    );
+    await assert.rejects(jobs.lock("leader", { ttl: "1h", waitMs: 0 }), { code: "locked" });
+    await held.renew();
+  }
+  await held.release();
+});
