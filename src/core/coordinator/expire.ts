@@ -13,8 +13,8 @@ import type { NodeId } from "../ports.js";
 import { type JudgingContext, written } from "./agreed-rules.js";
 
 /**
- * The most expiries that a range or a listing has decided at once. Each costs a write, and in between the request can
- * answer with what it has before its time is over.
+ * The most expiries that a range, a listing or an index query has decided at once. Each costs a write, and in between the
+ * request can answer with what it has before its time is over.
  */
 export const EXPIRIES_AT_ONCE_MAX = 100;
 

@@ -17,6 +17,7 @@ import type { IndexEntries, KeptIndex } from "../replica/index-entries.js";
 import type { LostData } from "../replica/lost-data.js";
 import { keyOfRow, positionAfter, sortOfRow } from "../replica/rows.js";
 import { boundsOf, type IndexQuery, jsonOfContent, matches, type TermBounds, termOf } from "../replica/terms.js";
+import { isAgreed } from "./agreement.js";
 import { batch } from "./batch.js";
 import {
   type Failed,
@@ -26,6 +27,7 @@ import {
   type ReadRequest,
   refusalOf,
 } from "./coordinator.js";
+import { EXPIRIES_AT_ONCE_MAX } from "./expire.js";
 import { type Candidate, type IndexScanParts, type JoinedEntries, scanIndex } from "./index-scan.js";
 
 export interface FindParts extends IndexScanParts {
@@ -106,7 +108,9 @@ class FindPath {
     let { from, to } = this.bounds;
     if (after !== undefined && isReverse && compareBytes(after, to) < 0) to = after;
     if (after !== undefined && !isReverse && compareBytes(after, from) >= 0) from = positionAfter(after);
-    const sought = Math.min(itemsMax - this.items.length + this.dropped, this.parts.limits.listKeysMax);
+    // The read of each agreed candidate may have to decide its expiry.
+    const roundMax = isAgreed(this.parts, index.bucket) ? EXPIRIES_AT_ONCE_MAX : Number.POSITIVE_INFINITY;
+    const sought = Math.min(itemsMax - this.items.length + this.dropped, this.parts.limits.listKeysMax, roundMax);
     const round = { index, from, to, isReverse, sought, level, hedge, deadlineMs: this.time.remainingMs };
     scanIndex(this.parts, round, (outcome) =>
       outcome.ok ? this.onRound(outcome, sought) : this.fail(outcome.failure),

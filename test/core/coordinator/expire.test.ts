@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReadOutcome } from "../../../src/core/coordinator/coordinator.js";
+import { EXPIRIES_AT_ONCE_MAX } from "../../../src/core/coordinator/expire.js";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { type Context, highestTimeUs, lastStampOf } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
@@ -9,6 +10,7 @@ import { jsonOf, stringValue } from "../../../src/core/crdt/redis-value.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { SimRandom } from "../../../src/sim/random.js";
+import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { below, between, happens, pick } from "../../../src/util/seeded-random.js";
 import { SEED } from "../../seed.js";
@@ -80,6 +82,34 @@ test("a range through many cells that are due can answer with a part, and skips 
       sorts.filter((_, n) => n % 2 === 0),
     );
   }
+});
+
+test("a query through many keys that are due can answer with a part, and skips no living key", () => {
+  // Under this limit a query answers after its first round, as it does when its time is mostly over.
+  const cluster = new ExpiringCluster({ limits: { reapIntervalMs: HOUR_MS, listRowsMax: 100 } }).build();
+  const writes = Array.from({ length: 130 }, (_, n) => putOf(`k${n}`, { n }, n % 50 ? 1 : undefined));
+  assert.ok(cluster.batch("n1", { reads: [], writes }).writes.every(({ ok }) => ok));
+  cluster.run(1000);
+  assert.equal(cluster.refusal({ itemsMax: 1000 }), undefined);
+  assert.ok(cluster.meter("n1").sum("murmur_index_reads_total") <= EXPIRIES_AT_ONCE_MAX);
+  assert.deepEqual(cluster.keys({ itemsMax: 1000 }), ["k0", "k50", "k100"]);
+});
+
+test("values that expire in any phase of a change of the layout stay expired, and others move with their ttl", () => {
+  const cluster = new ExpiringCluster({ nodes: 6, spares: 3 });
+  const topologies = topologiesOfChange(cluster.config, cluster.topology, { members: ["n4", "n5", "n6"] });
+  const phaseMs = 5000;
+  const keys = topologies.map(({ phase }) => phase);
+  const living = () => keys.filter((key) => cluster.get({ key: utf8(key) }) !== undefined);
+  for (const [index, key] of keys.entries())
+    cluster.put(key, 1, { expiresAtMs: cluster.timeIn((index + 0.5) * phaseMs) });
+  for (const [index, topology] of topologies.entries()) {
+    cluster.follow(topology);
+    cluster.run(phaseMs);
+    assert.deepEqual(living(), keys.slice(index + 1), topology.phase);
+  }
+  cluster.setClocksBack();
+  assert.deepEqual(living(), []);
 });
 
 test("an expiry makes a version of its own, and keeps the fencing token and the ids of changes", () => {
