@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { altered } from "../../../src/core/cluster-log/alter.js";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { agreed } from "../../../src/core/crdt/agreed.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
 import { stateInRecord } from "../../../src/core/replica/derived.js";
 import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
@@ -130,6 +131,27 @@ for (const [step, value] of [
     for (const id of cluster.ids) cluster.disk(id).hasReserveOnly = true;
     assert.deepEqual(cluster.values("n1", KEYS), [value, value, value]);
     for (const key of KEYS) assert.equal(kindOf(cluster.put("n1", key, "", DELETE)), "ok");
+  });
+}
+
+for (const [step, value] of DEATHS) {
+  test(`the batches of an export and of a bucket's clearing get past a coordinator that died before "${step}"`, () => {
+    const cluster = clusterOf();
+    const addresses = KEYS.map((key) => ({ ...keyOf(key), ...QUORUM }));
+    const exported = () =>
+      cluster.batch("n1", { reads: addresses, writes: [] }).reads.map((read) => read.ok && textIn(read.view));
+    cluster.abandon("n4", step, { writes });
+    assert.deepEqual(exported(), [value, value, value]);
+    assert.equal(kindOf(cluster.transact("n1", { writes })), "ok");
+    cluster.run(100);
+    cluster.abandon("n4", step, { writes });
+    assert.ok(cluster.hasSlots);
+    const deletes = addresses.map((address) => ({ ...address, ...DELETE, context: EMPTY_CONTEXT }));
+    assert.deepEqual(cluster.batch("n1", { reads: [], writes: deletes }).writes.map(kindOf), ["ok", "ok", "ok"]);
+    // A further transaction on these keys finishes what is left of the dead one.
+    const again = KEYS.map((key) => putOf(key, "2", { condition: { kind: "absent" } }));
+    assert.equal(kindOf(cluster.transact("n2", { writes: again })), "ok");
+    assert.deepEqual(exported(), ["2", "2", "2"]);
   });
 }
 
