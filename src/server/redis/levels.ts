@@ -36,6 +36,13 @@ function levelOf(text: string, use: keyof Levels): Level | undefined {
   throw new Refusal(`ERR ${quoted(text)} is no level to ${use} at: use ${names.join(", ")}, a number, or default`);
 }
 
+const WEAK: readonly Level[] = ["ONE", "LOCAL_ONE", 1];
+
+/** The level of a read on which a write rests. A read of one replica is raised to the level of the write. */
+export function levelBeforeWrite(read: Level, write: Level): Level {
+  return WEAK.includes(read) && write !== "ANY" ? write : read;
+}
+
 /** The fewest replicas that have a write at this level once it is acknowledged. */
 export function replicasAt(level: Level, { replication, isAgreed }: BucketConfig): number {
   const owners = ownersCount(replication);

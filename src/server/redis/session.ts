@@ -2,7 +2,7 @@
  * A session: what one connection has chosen and may do, and the way of its commands from their words to their replies.
  */
 import type { Socket } from "node:net";
-import type { Level, Limits } from "../../core/config/limits.js";
+import type { Limits } from "../../core/config/limits.js";
 import { TRANSACTION_KEYS_MAX } from "../../core/coordinator/transaction-api.js";
 import type { RequiredRole } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
@@ -13,7 +13,7 @@ import { commandOf } from "./commands/table.js";
 import { checkLength } from "./draft.js";
 import type { KeyQueue } from "./key-queue.js";
 import type { Keyspace, Target } from "./keyspace.js";
-import { DEFAULT_LEVELS, type Levels, levelsIn, replicasAt } from "./levels.js";
+import { DEFAULT_LEVELS, type Levels, levelBeforeWrite, levelsIn, replicasAt } from "./levels.js";
 import type { NodeRequests } from "./node-requests.js";
 import type { Request } from "./parser.js";
 import {
@@ -64,7 +64,6 @@ const OPEN_BYTES_MAX = 16 * 1024;
 /** Beside the largest value, the commands on one key have room for names and options. */
 const SPARE_BYTES = 16 * 1024;
 const QUEUED = status("QUEUED");
-const WEAK: readonly Level[] = ["ONE", "LOCAL_ONE", 1];
 
 function keyBytesMax({ valueBytesMax, keyBytesMax }: Limits): number {
   return valueBytesMax + keyBytesMax + SPARE_BYTES;
@@ -265,7 +264,7 @@ export class Session {
     let read = mustRead ? (levels.read ?? settings.consistency.read) : undefined;
     // A write must not rest on a read that is weaker than itself.
     if (kind === "agreed" && (write ?? watched) !== undefined) read = "QUORUM";
-    else if (read !== undefined && WEAK.includes(read) && write !== undefined && write !== "ANY") read = write;
+    else if (read !== undefined && write !== undefined) read = levelBeforeWrite(read, write);
     const replies = this.node.queue.add(target, { steps, read, write, watched, session: this.id, bytes });
     if (write !== undefined) this.noteWrite(replicasAt(write, settings), replies);
     return replies;

@@ -5,6 +5,7 @@ import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/coordina
 import { type AtomicChange, keysOf, mayWrite } from "./atomic-changes.js";
 import { type Call, joinReplies, type Plan } from "./command.js";
 import type { Target } from "./keyspace.js";
+import { type Levels, levelBeforeWrite } from "./levels.js";
 import { asRefusal, Refusal, type Reply } from "./reply.js";
 import type { Session } from "./session.js";
 
@@ -27,13 +28,21 @@ function isMadeAtomic({ node }: Session, change: AtomicChange, { name, bytes, le
   return fits;
 }
 
+/** Later steps write what this one reads. After a weak read, RENAME could move a stale value and delete the latest. */
+function levelsOfStep({ kind, settings: { consistency } }: Target, levels: Levels): Levels {
+  const { read = consistency.read, write = consistency.write } = levels;
+  return { read: kind === "agreed" ? "QUORUM" : levelBeforeWrite(read, write), write };
+}
+
 /** Runs each step when the one before it is stored, and stops at the first that fails. */
 async function stepByStep(session: Session, plan: Plan, targets: readonly Target[], call: Call): Promise<Reply> {
   // A step may carry a whole value, so it shares its message with no other command.
-  const job = { levels: call.levels, bytes: session.node.edge.limits.valueBytesMax };
+  const bytes = session.node.edge.limits.valueBytesMax;
   const replies: Reply[] = [];
   for (const [index, step] of plan.steps.entries()) {
-    const outcome = await session.submit(targets[index] as Target, [step], job).catch(asRefusal);
+    const target = targets[index] as Target;
+    const job = { levels: levelsOfStep(target, call.levels), bytes };
+    const outcome = await session.submit(target, [step], job).catch(asRefusal);
     const reply = outcome instanceof Refusal ? outcome : (outcome?.[0] as Reply);
     if (reply instanceof Refusal) {
       const hasWritten = mayWrite({ steps: plan.steps.slice(0, index) });

@@ -89,3 +89,13 @@ test("RENAME of merged keys carries type and expiry, and keeps the source if it 
     ["RENAME x:b c", /^-NOPERM/],
   );
 });
+
+test("RENAME does not read its source at ONE, which could move a stale value and delete the latest", async (context) => {
+  const { open, url } = await nodeFor(context);
+  const client = await open();
+  const replies = await client.pipeline(["SET a v", "READONLY", "RENAME a x:b", "RENAME x:b c"]);
+  assert.deepEqual(replies, Array(4).fill("+OK"));
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  const levels = Array.from(metrics.matchAll(/^murmur_reads_total.*level="(\w+)".* [1-9]/gm), ([, level]) => level);
+  assert.deepEqual(new Set(levels), new Set(["QUORUM"]));
+});
