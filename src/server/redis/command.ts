@@ -7,7 +7,7 @@
 import type { DeferredReply, Draft } from "./draft.js";
 import type { Levels } from "./levels.js";
 import { FailureRefusal } from "./node-requests.js";
-import { checkReplyBytes, Refusal, type Reply, sizeOf } from "./reply.js";
+import { checkReplyBytes, NO_ROOM_FOR_REPLY, REPLY_BYTES_MAX, Refusal, type Reply, sizeOf } from "./reply.js";
 import type { Session } from "./session.js";
 
 /** How a command uses its key. */
@@ -128,14 +128,22 @@ export function laneOf({ command, args }: Call): Lane {
 
 /**
  * Wraps the steps so that reads are refused once their replies together are too large. All replies stay in memory until
- * the last one is known.
+ * the last one is known. A script may write too, so it fails the whole change instead.
  */
 export function withReplyLimit(steps: readonly Step[]): readonly Step[] {
   if (steps.length === 1) return steps;
   let bytes = 0;
-  return steps.map((step) => ({
+  return steps.map(({ prepare, ...step }, index) => ({
     ...step,
+    ...(prepare && {
+      async prepare(draft) {
+        if (index > 0 && bytes > REPLY_BYTES_MAX) throw NO_ROOM_FOR_REPLY;
+        await prepare(draft);
+      },
+    }),
     work(draft) {
+      // The steps run again after a conflict.
+      if (index === 0) bytes = 0;
       if (!step.use.writes) checkReplyBytes(bytes);
       const reply = step.work(draft);
       if (typeof reply !== "function") bytes += sizeOf(reply);

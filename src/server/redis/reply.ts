@@ -38,11 +38,23 @@ class ProtocolReply {
 }
 
 /** The largest reply. A limit is needed because a command may name one large value many times. */
-const REPLY_BYTES_MAX = 64 * 1024 * 1024;
+export const REPLY_BYTES_MAX: number = 64 * 1024 * 1024;
+const TOO_LONG = `${UNSUPPORTED} the reply has more than ${REPLY_BYTES_MAX} bytes: ask for less at once`;
+const REPLY_DROPPED = new Refusal(`${TOO_LONG}; any changes were made`);
+export const NO_ROOM_FOR_REPLY: JobRefusal = new JobRefusal(`${TOO_LONG}; nothing was changed`);
 
 export function checkReplyBytes(bytes: number): void {
-  if (bytes <= REPLY_BYTES_MAX) return;
-  throw unsupported(`the reply has more than ${REPLY_BYTES_MAX} bytes: ask for less at once; any changes were made`);
+  if (bytes > REPLY_BYTES_MAX) throw REPLY_DROPPED;
+}
+
+/** Returns a function that passes replies on until they are too large together, and puts a refusal in place of the rest. */
+export function replyLimiter(): (reply: Reply) => Reply {
+  let bytes = 0;
+  return (reply) => {
+    if (bytes > REPLY_BYTES_MAX) return REPLY_DROPPED;
+    bytes += sizeOf(reply);
+    return reply;
+  };
 }
 
 /** The fewest bytes around a bulk string. */
@@ -51,6 +63,7 @@ const FRAME_BYTES = 6;
 /** Estimates the bytes of a reply without encoding it. */
 export function sizeOf(reply: Reply): number {
   if (typeof reply === "string") return reply.length + FRAME_BYTES;
+  if (reply instanceof Refusal) return reply.text.length;
   const items: readonly Reply[] = reply instanceof ProtocolReply ? reply.items : Array.isArray(reply) ? reply : [];
   return items.reduce<number>((bytes, item) => bytes + sizeOf(item), 0);
 }

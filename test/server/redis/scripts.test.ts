@@ -125,6 +125,11 @@ test("scripts", async (context) => {
     );
   });
 
+  await context.test("in a MULTI, a script without keys ends before the next command begins", async () => {
+    const replies = await client.pipeline(["MULTI", lua("return {"), `SCRIPT EXISTS ${shaOf("return {")}`, "EXEC"]);
+    assert.match(String(replies.at(-1)), /^-ERR Error compiling.*,0$/);
+  });
+
   await context.test("the cache forgets the script that was least recently used", async () => {
     const sources = [1, 2, 3].map((number) => `return ${number} --${"-".repeat(30_000)}`);
     for (const index of [0, 1, 0, 2]) await client.ask(["SCRIPT", "LOAD", sources[index] as string]);
@@ -149,7 +154,8 @@ test("an endless script is stopped and changes nothing, and the commands beside 
 test("a script needs the roles read and write, and a read-only one the role read", async (context) => {
   const roles = { reader: ["read:exact"], writer: ["write:exact"], both: ["read:exact", "write:exact"] };
   const { file, tokens } = writeTokens(folderFor(context), roles);
-  const client = await (await nodeFor(context, `security: { tokensFile: ${JSON.stringify(file)} }`)).open();
+  const lines = `security: { tokensFile: ${JSON.stringify(file)} }\nlimits: { scriptMsMax: ${PATIENCE_MS} }`;
+  const client = await (await nodeFor(context, lines)).open();
   const read = ["EVAL_RO", "return redis.call('GET', KEYS[1])", "1", "x:k"];
   await client.expect(
     [lua("return 1"), /^-NOAUTH/],

@@ -6,7 +6,7 @@ import { TRANSACTION_KEYS_MAX } from "../../../core/coordinator/transaction-api.
 import { keysOf, TOO_LARGE, type Watched } from "../atomic-changes.js";
 import { type Args, type Call, type Commands, joinReplies, type Lane, laneOf } from "../command.js";
 import type { Target } from "../keyspace.js";
-import { asRefusal, NO_ARRAY, OK, Refusal, type Reply } from "../reply.js";
+import { asRefusal, NO_ARRAY, OK, Refusal, type Reply, replyLimiter } from "../reply.js";
 import type { Session } from "../session.js";
 import { ABORTED, ONE_KEY, Transaction } from "../transaction.js";
 
@@ -79,16 +79,18 @@ async function run(session: Session, transaction: Transaction): Promise<Reply> {
   if (replies === undefined) return NO_ARRAY;
   let taken = 0;
   // Commands without keys run last, so that a message is published only if the change is made.
-  const all = queued.map(({ call, plan }) => {
-    if (plan === undefined || plan instanceof Refusal) return plan ?? session.runNow(call);
+  const withoutKeys = queued.flatMap(({ call, plan }) => (plan === undefined ? call : []));
+  const otherReplies = (await inOrder(session, withoutKeys)).values();
+  return queued.map(({ plan }) => {
+    if (plan === undefined || plan instanceof Refusal) return plan ?? (otherReplies.next().value as Reply);
     taken += plan.steps.length;
     return joinReplies(plan, replies.slice(taken - plan.steps.length, taken));
   });
-  return Promise.all(all);
 }
 
 /** Runs commands as a pipeline does: each has its own outcome, and other clients may come in between. */
-async function inOrder(session: Session, calls: readonly Call[]): Promise<Reply> {
+async function inOrder(session: Session, calls: readonly Call[]): Promise<Reply[]> {
+  const limited = replyLimiter();
   const replies: (Reply | Promise<Reply>)[] = [];
   let lane: Lane = "any";
   let finished: number = 0;
@@ -98,7 +100,8 @@ async function inOrder(session: Session, calls: readonly Call[]): Promise<Reply>
       lane = laneOf(call);
       finished = replies.length;
     }
-    replies.push(session.runNow(call));
+    const reply = session.runNow(call);
+    replies.push(reply instanceof Promise ? reply.then(limited) : limited(reply));
   }
   return Promise.all(replies);
 }
