@@ -105,7 +105,7 @@ test("a cluster with merged keys refuses the line until they are exported, and t
   cluster.writeFile(cluster.file, exact);
   assert.match(await cluster.refusalOf("n3", cluster.file), /would hide.*murmur export redis.*murmur import/);
   await restart("n3", merged);
-  const exported = await run("export redis");
+  const exported = await run("export redis --consistency ALL");
   await run("bucket clear redis --consistency ALL --yes");
 
   await restart("n3", exact);
