@@ -1,4 +1,4 @@
-/** Money moves in transactions while a cluster grows, is backed up and is restored. The torture has the other faults. */
+/** Money moves in transactions while a cluster has faults, grows, is backed up and is restored. The torture has more faults. */
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
@@ -47,14 +47,36 @@ async function someTransfers(): Promise<void> {
   assert.deepEqual(violations, []);
 }
 
+async function untilMissed(id: string): Promise<void> {
+  await eventually(async () => {
+    const answer = await fetch(`${cluster.node("n1").url}/v1/cluster`);
+    const { nodes } = (await answer.json()) as { nodes: { node: string; state: string }[] };
+    return nodes.some(({ node, state }) => node === id && state !== "up");
+  });
+}
+
 test("a cluster that has never run a transaction gets no warning", async () => {
   assert.doesNotMatch((await run("backup", "unused")).stderr, HALF);
   assert.doesNotMatch(await warningsOf("unused"), HALF);
 });
 
-test("the sum stays while the cluster grows", async () => {
+test("the sum stays through a kill, a pause and a cut", async () => {
   bank.begin(cluster.urls, (label) => random.fork(label), CLIENTS);
   await someTransfers();
+  await cluster.kill("n1");
+  await someTransfers();
+  await cluster.start();
+  await cluster.pause("n2");
+  await untilMissed("n2");
+  await cluster.resume("n2");
+  await someTransfers();
+  await cluster.partition(["n1", "n2"], ["n3"]);
+  await untilMissed("n3");
+  await cluster.heal();
+  await someTransfers();
+});
+
+test("the sum stays while the cluster grows", async () => {
   await cluster.add();
   await someTransfers();
 });
