@@ -204,7 +204,8 @@ test("a cluster that is restored twice keeps its layout when a later member star
     await Promise.all([...running.keys()].map(stop));
     assert.match(await runWithFile([1, 2], `restore ${backups} --replace`, oneCopy), /^0 /);
     await found([1, 2], oneCopy);
-    await succeeds(() => run(1, "layout plan"));
+    // Until a node has the state of the new log, it would take that of the abandoned cluster for a later one.
+    for (const n of [1, 2]) await succeeds(() => run(n, "layout plan"));
   };
   await found([1, 2], oneCopy);
   for (const key of keys) await run(1, `put users ${key} value`);
