@@ -48,6 +48,8 @@ export interface ClusterLogParts {
   readonly rpc: Pick<Rpc, "call" | "tell">;
   /** The layout with which the cluster was created. */
   readonly first: Layout;
+  /** The record by which this node has started. */
+  readonly stored: StateRecord | undefined;
   readonly address: ProgressReport["address"];
   /** The other nodes that are up, also those that wait to be added. */
   peers(): readonly NodeId[];
@@ -102,7 +104,7 @@ export class ClusterLog {
 
   constructor(private readonly parts: ClusterLogParts) {
     const { world, self } = parts;
-    this.driver = new RaftDriver(world, {
+    this.driver = new RaftDriver(world, parts.stored, {
       self,
       nodes: () => this.nodes(),
       send: (envelope) => this.tell(envelope.message.to, envelope),

@@ -9,7 +9,7 @@ import type { NodeId, World, Write } from "../ports.js";
 import { holdsRows } from "../replica/rows.js";
 import { Raft } from "./raft.js";
 import type { Entry, Input, Message, Output, Snapshot, VoterId } from "./raft-types.js";
-import { putStateRecord, putVoterRecord, readStateRecord, readVoterRecord, type StateRecord } from "./records.js";
+import { putStateRecord, putVoterRecord, readVoterRecord, type StateRecord } from "./records.js";
 import { apply, type ClusterState, type Decision, isLater, positionOf, recorded } from "./state.js";
 
 type Applied = Snapshot<ClusterState | undefined>;
@@ -60,12 +60,14 @@ export class RaftDriver {
   private isStopped = false;
   private readonly hadRows: boolean;
 
+  /** `stored` is the record by which the node has started. On a failing disk a second read might give another result. */
   constructor(
     private readonly world: World,
+    stored: StateRecord | undefined,
     private readonly host: RaftDriverHost,
   ) {
     this.hadRows = holdsRows(world.storage);
-    this.stored = readStateRecord(world.storage);
+    this.stored = stored;
     this.openFromDisk();
   }
 

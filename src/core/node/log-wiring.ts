@@ -18,10 +18,11 @@ interface LoggedNode {
   readonly ring: Ring;
   readonly live: LiveConfig;
   readonly parts: NodeParts;
+  readonly stored: StateRecord | undefined;
   progress(): Progress;
 }
 
-export function openLog({ turn, ring, live, parts, progress }: LoggedNode, options: NodeOptions): ClusterLog {
+export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNode, options: NodeOptions): ClusterLog {
   const { self, config, peerSettings } = options;
   const { world } = turn;
   const { rpc, peers } = parts.network;
@@ -49,6 +50,7 @@ export function openLog({ turn, ring, live, parts, progress }: LoggedNode, optio
     self,
     rpc,
     first: options.layout,
+    stored,
     progress,
     onState,
     onFatal,

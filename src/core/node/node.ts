@@ -144,11 +144,11 @@ export class Node implements NodeApi {
     this.self = options.self;
     const { layout, self, hasLog } = options;
     const live = hasLog ? new LiveConfig(options.config, layout, self, options.peerSettings) : undefined;
-    const state = live && readStateRecord(world.storage)?.state;
+    const stored = live && readStateRecord(world.storage);
     const config = live?.config ?? options.config;
     this.config = config;
     this.file = options.config;
-    const topology = state ? live.follow(state) : (options.topology ?? firstTopology(layout));
+    const topology = stored ? live.follow(stored.state) : (options.topology ?? firstTopology(layout));
     this.ring = new Ring(layout, self, config, hasLog ? topology : withDeclaredFeatures(topology, config));
     this.turn = new Turn(world);
     this.world = this.turn.world;
@@ -177,7 +177,8 @@ export class Node implements NodeApi {
     const { turn, ring, parts } = this;
     this.peers = new PeerSurvey(turn, ring, parts.network, options.answerSurvey);
     this.hold = new ClusterHold(turn, parts);
-    this.clusterLogPart = live && openLog({ turn, ring, live, parts, progress: () => this.progress() }, options);
+    this.clusterLogPart =
+      live && openLog({ turn, ring, live, parts, stored, progress: () => this.progress() }, options);
     this.clusterLog = this.clusterLogPart && apiOf(this.clusterLogPart, turn);
     this.lifecycle = new Lifecycle(parts, this.clusterLogPart);
   }

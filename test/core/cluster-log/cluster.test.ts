@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ProposalOutcome } from "../../../src/core/cluster-log/log-api.js";
 import type { ClusterState } from "../../../src/core/cluster-log/state.js";
+import { StorageDamage } from "../../../src/core/ports.js";
 import { whyNoLeader } from "../../../src/sim/invariants.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
@@ -199,3 +200,20 @@ for (const [nodes, joined] of [
     assert.deepEqual(propose(cluster, `n${nodes}`, { kind: "stage", wanted: undefined }), { kind: "done" });
   });
 }
+
+test("a node gets the present layout if one read of its stored state fails at its start", (context) => {
+  const cluster = founded({ nodes: 4, spares: 1 });
+  assert.deepEqual(propose(cluster, "n1", planOf(cluster, "n1", [...cluster.ids])), { kind: "done" });
+  settle(cluster);
+  cluster.crash("n2");
+  const disk = cluster.disk("n2");
+  const read = disk.read.bind(disk);
+  const { mock } = context.mock.method(disk, "read", (key: string) => {
+    if (!key.endsWith("cluster-state")) return read(key);
+    mock.restore();
+    throw new StorageDamage("this read fails once");
+  });
+  cluster.startAll();
+  settle(cluster);
+  assert.equal(cluster.member("n2").ring.step, cluster.member("n1").ring.step);
+});

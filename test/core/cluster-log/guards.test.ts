@@ -231,7 +231,7 @@ test("a voter that is killed as its vote leaves does not vote again in that term
   for (const candidate of ["b", "c"]) {
     const storage = new SimStorage({ clock, disk, commitMs: 1 });
     const host = { self: "a", nodes: () => ["a", "b", "c"], onState() {}, onRead() {}, onFatal() {} };
-    const driver = new RaftDriver({ storage, random: new SimRandom(1) } as unknown as World, {
+    const driver = new RaftDriver({ storage, random: new SimRandom(1) } as unknown as World, undefined, {
       ...host,
       send: (vote) => void votes.push(vote),
     });

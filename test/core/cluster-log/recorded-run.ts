@@ -2,7 +2,9 @@
  * A run of three cluster logs in which every kind of message is sent. It keeps a sample of each kind as bytes.
  * released-bytes.json has the samples of the same run with the code of release 0.2.0.
  */
+
 import { ClusterLog } from "../../../src/core/cluster-log/cluster-log.js";
+import { readStateRecord } from "../../../src/core/cluster-log/records.js";
 import type { NodeId, World } from "../../../src/core/ports.js";
 import { SPACE } from "../../../src/core/replica/rows.js";
 import type { MessageOf, Reply } from "../../../src/core/rpc/messages.js";
@@ -79,6 +81,7 @@ class RecordedRun {
       limits: config.limits,
       self,
       first: layout,
+      stored: readStateRecord(storage),
       address: undefined,
       peers: () => ids.filter((node) => node !== self),
       progress: () => PROGRESS,
