@@ -3,6 +3,24 @@
  * taken, and by which keys were read lately. A wrong guess only costs time: see read-ahead.ts.
  */
 
+/** What a cached read takes at most: for itself, for each row, and for each byte. */
+const QUICK_MS = 0.25;
+const ROW_MS = 0.02;
+const BYTE_MS = 2e-6;
+
+let blocksRead = 0;
+
+/**
+ * How long a read has waited for the disk. On a busy machine any read may be slow, so it counts only if the kernel says
+ * that this process has read from a disk since the last slow one.
+ */
+export function diskWaitMs(tookMs: number, rows: number, bytes: number): number {
+  if (tookMs < QUICK_MS + rows * ROW_MS + bytes * BYTE_MS) return 0;
+  const before = blocksRead;
+  blocksRead = process.resourceUsage().fsRead;
+  return blocksRead === before ? 0 : tookMs;
+}
+
 /** Reads and their waits count half as much after this time. */
 const HALF_LIFE_MS = 250;
 /** Waits that add up to less than this are not worth a thread. */
