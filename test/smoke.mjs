@@ -80,10 +80,25 @@ async function runSamples(samples) {
     await Promise.race([once(up.stdout, "data"), ended.then(() => assert.fail(`murmur up has ended:\n${said}`))]);
   }
   try {
+    await createAgreedBuckets();
     for (const sample of samples) runSample(sample);
   } finally {
     up.kill("SIGINT");
     await ended;
+  }
+}
+
+/** Creates the buckets that docs/transactions.md asks for, once the new cluster has its log. */
+async function createAgreedBuckets() {
+  const node = "http://127.0.0.1:8101";
+  const signal = AbortSignal.timeout(60_000);
+  for (let hasLog = false; !hasLog; ) {
+    const answer = await fetch(`${node}/v1/layout/plan`, { signal });
+    await answer.text();
+    hasLog = answer.ok;
+  }
+  for (const name of ["accounts", "members", "emails"]) {
+    execFileSync("node_modules/.bin/murmur", ["bucket", "create", name, "--writes", "agreed", "--node", node]);
   }
 }
 
