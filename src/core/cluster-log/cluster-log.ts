@@ -231,6 +231,9 @@ export class ClusterLog {
   }
 
   onTell({ body }: MessageOf<"log-tell">): void {
+    // The first state tells how old this store is. The leader's snapshot may be from before this node's removal, and
+    // would bar its new disk. So the present state, which is on its way, comes first; Raft repeats its messages.
+    if (this.state === undefined && this.isFetching) return;
     const told = decodeTold(body);
     if ("message" in told) this.driver.receive(told);
     else if (this.driver.isIdleLeader && told.after === this.state?.revision) {

@@ -1,6 +1,7 @@
 /** The log on simulated clusters: founding, changes of the layout, voters, buckets and recovery. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ClusterLog } from "../../../src/core/cluster-log/cluster-log.js";
 import type { ProposalOutcome } from "../../../src/core/cluster-log/log-api.js";
 import type { ClusterState } from "../../../src/core/cluster-log/state.js";
 import { StorageDamage } from "../../../src/core/ports.js";
@@ -105,6 +106,21 @@ test("a dead leader is replaced, and told so when it comes back", () => {
   assert.deepEqual(votersOf(cluster, "n2"), ["n2", "n3", "n4"]);
   cluster.startAll(5000);
   assert.ok(cluster.logLines.some((line) => line.includes("n1 n1 was removed from the cluster as dead")));
+});
+
+test("the new disk of a removed node is not barred when a snapshot from before the removal reaches it first", (context) => {
+  const cluster = founded({ nodes: 4 });
+  cluster.crash("n4");
+  propose(cluster, "n2", planOf(cluster, "n2", ["n1", "n2", "n3"], ["n4"]));
+  settle(cluster);
+  cluster.wipe("n4");
+  const lostQuestions = context.mock.method(ClusterLog.prototype, "onAsk", () => {});
+  propose(cluster, "n2", planOf(cluster, "n2", [...cluster.ids]));
+  cluster.startAll(5000);
+  lostQuestions.mock.restore();
+  settle(cluster);
+  assert.equal(cluster.member("n4").waitsFor(), undefined);
+  assert.ok(!cluster.logLines.some((line) => line.includes("was removed from the cluster")));
 });
 
 /** n1 and n2 are in dc1, and the others in dc2. */
