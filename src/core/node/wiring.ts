@@ -362,6 +362,7 @@ function hintListenerIn({ all }: NodeBase): HintListener {
   return {
     onLoaded: () => all().background.flushes.onHintsLoaded(),
     onKept: (target) => all().background.hintDelivery.onKept(target),
+    onRestored: () => all().background.moves.onHintRestored(),
     onRemoved: (first, next) => all().background.flushes.onSettled(first, next),
   };
 }

@@ -58,6 +58,8 @@ export class Moves {
   /** The version of the layout for which `copiedBytes` were copied. */
   private copiedFor: number | undefined;
   private arePromisesScanned = false;
+  /** How many hints came back after a failed delete. A walk over the hints may miss those that come back during it. */
+  private restoredHints = 0;
   private isRunning = false;
   private isBusy = false;
   private pauses = 1;
@@ -84,6 +86,14 @@ export class Moves {
     if (ring.topology.new !== undefined && !readiness.isEmptied && this.staleNow().all.length === 0)
       readiness.markEmptied();
     this.tickAfter(0);
+  }
+
+  /** A hint that counted as rerouted may be stored again. */
+  onHintRestored(): void {
+    this.restoredHints++;
+    if (this.work?.areHintsRouted !== true) return;
+    this.work.areHintsRouted = false;
+    this.tickAfter(this.parts.limits.syncRetryMs);
   }
 
   progress(): Progress {
@@ -166,11 +176,12 @@ export class Moves {
 
   private reroute(work: Work, onDone: (goesOn: boolean) => void): void {
     if (!this.parts.hints.isLoaded) return onDone(false);
+    const { restoredHints } = this;
     rerouteHints(
       this.parts,
       () => !this.isPresent(work),
       (areAllRerouted) => {
-        work.areHintsRouted = areAllRerouted;
+        work.areHintsRouted = areAllRerouted && restoredHints === this.restoredHints;
         onDone(false);
       },
     );

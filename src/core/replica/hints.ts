@@ -56,6 +56,8 @@ export interface HintListener {
   onLoaded(): void;
   /** Called when there is a durable hint for this owner. */
   onKept(target: NodeId): void;
+  /** Called when a hint is back because the disk has failed to delete it. */
+  onRestored(): void;
   /** Called when the writes `first` to `next` - 1 of a hint were delivered or dropped. */
   onRemoved(first: number, next: number): void;
 }
@@ -275,6 +277,7 @@ export class HintStore {
       const { length: bytes } = encodeHint(key, stored);
       index.set({ mapKey, createdAtUs: stored.createdAtUs, bytes, first, last: before?.last ?? first });
       this.listener.onKept(target);
+      if (before === undefined) this.listener.onRestored();
     }
     this.gauge(target);
   }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { NodeId } from "../../../src/core/ports.js";
 import { ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
+import { HintStore } from "../../../src/core/replica/hints.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { computeLayout, type Layout, ownersIn, partitionOf } from "../../../src/core/ring/layout.js";
 import { firstTopology, type Phase, type Topology } from "../../../src/core/ring/topology.js";
@@ -335,6 +336,24 @@ test("a hint for a node that has left is dropped when it is too old for the owne
   it.cluster.run(WAIT_MS);
   it.plan(REPLACED).finish();
   for (const id of it.running) assert.deepEqual(it.cluster.member(id).hints(), []);
+});
+
+test("a rerouted hint that a full disk did not delete is rerouted again", (context) => {
+  const it = new Changing(PATIENT, []);
+  const { cluster } = it;
+  cluster.crash("n3");
+  cluster.run(5000);
+  assert.ok(write(cluster, "n1", "hinted", putOf("hinted")).ok);
+  cluster.runUntil(() => it.sumOf("murmur_hints_kept_total", {}) > 0);
+  const { onDelivered } = HintStore.prototype;
+  function withFullDisks(this: HintStore, ...hint: Parameters<typeof onDelivered>) {
+    for (const id of it.running) if (cluster.member(id).hints().length > 0) cluster.disk(id).fail(1, "full");
+    onDelivered.apply(this, hint);
+  }
+  context.mock.method(HintStore.prototype, "onDelivered", withFullDisks, { times: 1 });
+  it.plan(REPLACED).finish();
+  cluster.run(10_000);
+  for (const id of it.running) assert.deepEqual(cluster.member(id).hints(), []);
 });
 
 test("a state that a majority has accepted, and no row has, is found by wholly new owners", () => {

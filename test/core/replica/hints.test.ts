@@ -79,7 +79,7 @@ class Desk {
           requiredAbilities: { writesFor: () => [] },
           isAlive: () => false,
         },
-        { onLoaded() {}, onKept() {}, onRemoved: (first, next) => this.settled.push([first, next]) },
+        { onLoaded() {}, onKept() {}, onRestored() {}, onRemoved: (first, next) => this.settled.push([first, next]) },
       );
       book.load();
       return book;
