@@ -26,8 +26,9 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
     typeof shape.replication === "number"
       ? shape.datacenters === 1 && shape.replication !== 1 && happens(random, REPLICATION_CHANCE)
       : happens(random, DATACENTER_CHANCE);
-  // A damaged row may have had its only sound copy at the dead member.
-  const hasDead = !script.swarm.includes("damage") && happens(random, DEAD_CHANCE);
+  // A row whose record or key is damaged may have had its only sound copy at the dead member.
+  const hasDead =
+    !script.swarm.includes("damage") && happens(random, DEAD_CHANCE) && !script.swarm.includes(ROTTEN_KEYS);
   const gapMs = pick(random, [1, 3, 8]) * SECOND_MS;
   const cancelChance = pick(random, [0, 0.2, 0.5]);
   const orders: Step[] = [];
