@@ -7,6 +7,7 @@ import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-cont
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { planOf, propose } from "../cluster-log/logged-cluster.js";
 
 const TIMED = { bucket: "b", key: utf8("ada"), deadlineMs: 2000, level: "QUORUM" } as const;
 const DELETE: Op = { kind: "delete" };
@@ -81,6 +82,18 @@ test("a write that is repeated so late that a later delete may be forgotten does
   const outcome = write("n3", put("old"), { begunUs, repeatedMs: 6000 });
   assert.ok(!outcome.ok);
   assert.equal(read(), "");
+});
+
+test("a repeated write is not left out when its client has the slow clock of a member that has just left", () => {
+  const clock = (index: number) => ({ offsetMs: index === 0 ? 500 : 0 });
+  const { cluster, write, read, nowUs } = clusterOf("left", {}, { nodes: 2, replication: 1, hasLog: true, clock });
+  propose(cluster, "n1", planOf(cluster, "n1", ["n1"]));
+  cluster.runUntil(() => cluster.member("n1").opinionOf("n2").clockOffsetMs === undefined);
+  assert.ok(write("n1", put("old")).ok);
+  const begunUs = nowUs();
+  cluster.run(100);
+  const { ok } = write("n1", put("new"), { begunUs, repeatedMs: 100 });
+  assert.equal(read(), ok ? "new" : "old");
 });
 
 /** More than two clocks differ. */
