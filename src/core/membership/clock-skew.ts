@@ -117,9 +117,9 @@ export class ClockSkew {
       if (isRecent(readMs)) break;
       this.readings.delete(node);
     }
-    // A node that was found to be off stays so while it reaches no peer.
-    if (this.agreesWithAll() && (this.refusing === undefined || [...this.readings.keys()].some(this.host.isAlive))) {
+    if (this.agreesWithAll() && !this.awaitsComparison()) {
       this.refusing = undefined;
+      if (this.others.length === 0) this.lastClear = undefined;
       if (this.readings.size > 1) this.lastClear = { offMs: 0, aheadMs: this.aheadMs };
       return;
     }
@@ -136,6 +136,14 @@ export class ClockSkew {
       this.meter.count("murmur_clock_verdicts_total", { verdict: isOff ? "off" : "right" });
     }
     this.refusing = isOff ? this.refusalFor(offMs) : undefined;
+  }
+
+  /**
+   * A node that was found to be off stays so while it reaches no peer. The last member of a cluster would wait for ever,
+   * so its clock counts as right, as it would after a restart.
+   */
+  private awaitsComparison(): boolean {
+    return this.refusing !== undefined && this.others.length > 0 && ![...this.readings.keys()].some(this.host.isAlive);
   }
 
   private hasCompared(nowMs: number): boolean {

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { planOf, propose } from "../cluster-log/logged-cluster.js";
 
 /** Three nodes. The clock of n2 is so far ahead, and all have noticed it. */
 function withWrongClock(aheadMs: number): SimCluster {
@@ -41,4 +42,15 @@ test("a node whose clock is wrong does not trust it while it reaches no peer, bu
   cluster.nodeClock("n2").jump(-3_600_000);
   cluster.run(5000);
   assert.equal(put(cluster, "n2", "ONE"), "ok");
+});
+
+test("a node that two wrong clocks have outvoted serves again when it is the last member", () => {
+  const clock = (index: number) => ({ offsetMs: index === 0 ? 0 : 60_000 });
+  const cluster = new SimCluster({ seed: "last", replication: 1, hasLog: true, clock });
+  cluster.startAll(5000);
+  assert.equal(put(cluster, "n1", "ONE"), "clock-skew");
+  propose(cluster, "n2", planOf(cluster, "n2", ["n1"]));
+  cluster.run(120_000);
+  assert.deepEqual(cluster.members, ["n1"]);
+  assert.equal(put(cluster, "n1", "ONE"), "ok");
 });
