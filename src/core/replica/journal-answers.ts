@@ -122,7 +122,8 @@ export class JournalAnswers {
   }
 
   /**
-   * The next entries for a reader. One that does not know this incarnation begins at its mark.
+   * The next entries for a reader. One that does not know this incarnation begins at its mark, or at its former place if
+   * that is earlier: after the clock was set back, new entries lie before the mark, but still behind that place.
    *
    * A write reaches a disk within `carrierAgeMaxMs`, or never. So the reader has had a value that is older than its mark
    * by that time, and a new disk or member need not repeat it.
@@ -131,7 +132,9 @@ export class JournalAnswers {
     const { limits, hybridClock } = this.parts;
     const sinceUs = Math.max(0, markUs - skewMsMax(limits) * 1000);
     const isKnown = place !== undefined && place.incarnation === hybridClock.actor;
-    const start = isKnown ? { position: place.position, isExact: true } : { position: sinceUs, isExact: false };
+    const start = isKnown
+      ? { position: place.position, isExact: true }
+      : { position: Math.min(sinceUs, place?.position ?? sinceUs), isExact: false };
     const deliveredUs = sinceUs - (limits.carrierAgeMaxMs + skewMsMax(limits)) * 1000;
     const isWanted = ({ key, copiedUs }: JournalEntry) =>
       (copiedUs === undefined || copiedUs >= deliveredUs) && matches(filter, key);

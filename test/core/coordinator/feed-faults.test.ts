@@ -267,3 +267,17 @@ test("a reader is told of a damaged entry, and a new one goes on behind it, also
     assert.equal(entries().length, 2);
   }
 });
+
+test("a reader misses no write when the clock by which it got its mark is set back", () => {
+  const cluster = new FeedCluster({ nodes: 1 });
+  const follower = new Follower(cluster);
+  cluster.nodeClock("n1").jump(3_600_000);
+  cluster.put("ahead", "1");
+  assert.deepEqual(follower.page(), ["ahead=1"]);
+  cluster.run(1000);
+  assert.deepEqual(follower.page(), []);
+  cluster.nodeClock("n1").jump(-3_600_000);
+  cluster.run(1000);
+  cluster.put("back", "2");
+  assert.deepEqual(follower.page(), ["back=2"]);
+});
