@@ -70,6 +70,15 @@ export class AgreedClients {
     return undefined;
   }
 
+  /** Reads the cell from all replicas, so that each of them finds its copy if that is damaged. */
+  readAll(deadlineMs: number): void {
+    const { cluster } = this.host;
+    const node = cluster.members[0] as NodeId;
+    const before = this.longest;
+    const outcome = cluster.read(node, { ...READ, level: "ALL", deadlineMs });
+    if (outcome.ok) this.check(`agreed read of all replicas at ${node}`, historyIn(outcome.view), before);
+  }
+
   private append(node: NodeId, number: number, view: View): void {
     if (this.isStopped || !this.host.serves(node)) return;
     const version = view.contents.length === 0 ? undefined : lastStampOf(view.context);

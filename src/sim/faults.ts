@@ -111,6 +111,22 @@ export class Faults {
 
   revive(node: NodeId): void {
     this.dead = undefined;
+    this.startAgain(node);
+  }
+
+  /** Ends a node whose disk is from before its removal, and starts it with an empty one, as its last message advises. */
+  replaceRemovedDisk(node: NodeId): void {
+    const { cluster } = this;
+    const starts = cluster.startsOf(node);
+    cluster.clock.after(0, () => {
+      if (!cluster.runs(node) || cluster.startsOf(node) !== starts) return;
+      this.crash(node, "kept");
+      cluster.wipe(node);
+      this.startAgain(node);
+    });
+  }
+
+  private startAgain(node: NodeId): void {
     this.start(node);
     const clock = this.cluster.nodeClock(node);
     if (this.isHealed) clock.jump(this.cluster.clock.wallMs() - clock.wallMs());

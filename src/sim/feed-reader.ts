@@ -6,7 +6,9 @@
 
 import type { Hedge } from "../core/config/cluster.js";
 import type { ChangesOutcome, ChangesPage } from "../core/coordinator/feed-api.js";
+import { cursorIn } from "../core/coordinator/feed-cursor.js";
 import type { NodeId } from "../core/ports.js";
+import { skewMsMax } from "../core/replica/entry-age.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { between, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
 import { type Cell, FeedMirror } from "./checkers/feed-mirror.js";
@@ -80,6 +82,7 @@ export class FeedReader {
   private isCalm = false;
   /** The first members that have not heard of the feed yet. Each ends the cursors that were taken before it does. */
   private unaware: readonly NodeId[];
+  private lastUnawareMs = 0;
   private wasTakenEarly = false;
 
   constructor(
@@ -127,6 +130,7 @@ export class FeedReader {
   private forgetAwareNodes(): void {
     const { cluster } = this.host;
     const isAware = (node: NodeId) => cluster.runs(node) && cluster.member(node).ring.features.get(this.bucket)?.feed;
+    if (this.unaware.length > 0) this.lastUnawareMs = cluster.clock.nowMs();
     this.unaware = this.unaware.filter((node) => !isAware(node));
   }
 
@@ -186,7 +190,7 @@ export class FeedReader {
     if (this.mirror === undefined) {
       this.mirror = new FeedMirror(this.host, this.bucket, this.prefix);
       this.unlisted = this.mirror.listed;
-      this.wasTakenEarly = this.unaware.length > 0;
+      this.wasTakenEarly = this.unaware.length > 0 || this.lacksEarlyHorizon(next);
     } else {
       for (const change of changes) this.mirror.apply(change);
       if (changes.some(({ kind }) => kind === "clear")) noted.add(CLEAR_DELIVERED);
@@ -199,6 +203,16 @@ export class FeedReader {
     if (isErratic && happens(random, 0.02)) this.cursor = this.saved;
     const isAway = isErratic && happens(random, 0.03);
     this.next(isAway ? between(random, 0, this.habits.awayMsMax) : between(random, 0, hasMore ? 2 : 100));
+  }
+
+  /**
+   * Whether a first cursor lacks a node, and is so close to the start of the feed that clocks cannot tell whether that
+   * node had heard of the feed by then.
+   */
+  private lacksEarlyHorizon(first: string): boolean {
+    const { cluster } = this.host;
+    const isEarly = cluster.clock.nowMs() - this.lastUnawareMs <= skewMsMax(cluster.config.limits);
+    return isEarly && (cursorIn(this.bucket, first)?.places.length ?? 0) < cluster.members.length;
   }
 
   private onRefused({ kind, detail }: { kind: string; detail: string }): void {

@@ -119,6 +119,11 @@ export function isDoubt(sentence: string): boolean {
   return sentence.startsWith("the store begins a new incarnation: ") && !sentence.includes("clock");
 }
 
+/** Whether the message with which a node exits says that its disk is from before the node's removal. */
+export function isRemoval(message: string): boolean {
+  return message.includes(" was removed from the cluster as dead");
+}
+
 /** Why the cluster has not converged yet; undefined if it has. */
 export function whyDiverged(cluster: SimCluster): string | undefined {
   const rows = new Map<NodeId, Row[]>();

@@ -66,6 +66,8 @@ export interface SimClusterOptions {
   readonly peerSettings?: (node: NodeId) => PeerSettings | undefined;
   /** Called with each log line of a node. */
   readonly onLog?: (node: NodeId, sentence: string) => void;
+  /** Called when a real node would exit with this message. The simulated one runs on, unless the caller ends it. */
+  readonly onFatal?: (node: NodeId, message: string) => void;
 }
 
 interface Running {
@@ -140,7 +142,10 @@ export class SimCluster {
     const { newCluster = false, hasLog } = this.options;
     const peerSettings = this.options.peerSettings?.(id);
     const { config, layout } = this;
-    const onFatal = (message: string) => world.log.warn(message);
+    const onFatal = (message: string) => {
+      world.log.warn(message);
+      this.options.onFatal?.(id, message);
+    };
     const member = new Node(world, {
       config,
       layout,

@@ -26,6 +26,7 @@ import {
   forgetTimesMax,
   hasLoneDamage,
   isDoubt,
+  isRemoval,
   jumpsMs,
   keptAllHints,
   overBound,
@@ -40,7 +41,7 @@ import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
 import { type Fault, faultText, type IndexedBucket, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
 import { collectsWithinSeconds, forgetMsMax } from "./script/short-limits.js";
-import { datacentersOf, SimCluster } from "./sim-cluster.js";
+import { datacentersOf, SimCluster, type SimClusterOptions } from "./sim-cluster.js";
 import { Trace } from "./trace.js";
 import { type Tally, Workload } from "./workload.js";
 
@@ -112,7 +113,10 @@ class Simulation {
     const { shape } = script;
     this.keys = new Set(script.steps.flatMap(({ deed }) => ("operation" in deed ? deed.operation.key : [])));
     this.trace = new Trace(say);
-    this.cluster = clusterOf(script, (node, sentence) => this.onLogLine(node, sentence));
+    this.cluster = clusterOf(script, {
+      onLog: (node, sentence) => this.onLogLine(node, sentence),
+      onFatal: (node, message) => this.onFatal(node, message),
+    });
     const losesCopies = script.swarm.some((kind) => LOSING_KINDS.includes(kind));
     const isNumberOpen = hasOtherReplications(script);
     // If the replication names no datacenters, a key that moves may get another number of owners in each.
@@ -279,18 +283,30 @@ class Simulation {
     this.ambush?.onLogLine(node);
   }
 
-  /** Ends all faults. The cluster has a limited time to converge, and then to collect its tombstones. */
+  /** The only reason for a node to exit is an old copy of its disk, from before it was removed as dead. */
+  private onFatal(node: NodeId, message: string): void {
+    if (isRemoval(message) && this.faults.harmed.has(node)) this.faults.replaceRemovedDisk(node);
+    else this.checker.violations.push(`${node} exits (${message})`);
+  }
+
+  /** Ends all faults, and checks that the cluster recovers from them. */
   private recover(): string | undefined {
-    const { cluster, script } = this;
     this.say("all faults end");
     this.faults.heal();
     for (const reader of this.feedReaders) reader.calmDown();
     this.agreedClients?.stop();
     this.indexClients?.stop();
+    return this.converge();
+  }
+
+  /** The cluster has a limited time to end a change of its layout, to converge, and then to collect its tombstones. */
+  private converge(): string | undefined {
+    const { cluster, script } = this;
     const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable(LAST_DEADLINE_MS);
     const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
     if (unsettled !== undefined) return this.checker.violations[0] ?? unsettled;
     this.scrubWhereBitsFlippedBack();
+    const { step } = cluster.topology;
     const fromMs = cluster.clock.nowMs();
     const convergeMs = convergeMsMax(script.shape);
     const forgetMs = collectsWithinSeconds(script.shape)
@@ -308,7 +324,8 @@ class Simulation {
         convergeMs + forgetMs,
         () => this.whyNotConverged() ?? this.deadRow() ?? this.wrongAnswer(),
       );
-    if (wrong !== undefined) return wrong;
+    // An order from the time of the faults may be committed only now. The times then count from the end of its change.
+    if (wrong !== undefined) return cluster.topology.step === step ? wrong : this.converge();
     this.say(`all replicas are equal after ${Math.round(cluster.clock.nowMs() - fromMs)} ms`);
     const wrongIndex = this.failureAfter(cluster.clock.nowMs(), INDEX_MS_MAX, () => this.indexClients?.whyWrong());
     const wrongMirror = this.wrongMirror();
@@ -392,6 +409,7 @@ class Simulation {
       else failure ??= `${ticket.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
     }
     this.indexClients?.readAll();
+    this.agreedClients?.readAll(LAST_DEADLINE_MS);
     // A range ends before a cell that cannot be read. A read of the cell itself repairs it, so rows come last.
     failure = this.modelledKeys.readAll(hedge) ?? failure;
     return this.rows.readAll(this.cluster, hedge, LAST_DEADLINE_MS) ?? failure;
@@ -430,12 +448,15 @@ class Simulation {
   }
 }
 
-function clusterOf({ seed, shape, steps }: Script, onLogLine: (node: NodeId, sentence: string) => void): SimCluster {
+function clusterOf(
+  { seed, shape, steps }: Script,
+  listeners: Pick<SimClusterOptions, "onLog" | "onFatal">,
+): SimCluster {
   const { datacenters, clocks, ...sizes } = shape;
   return new SimCluster({
     ...sizes,
     seed,
-    onLog: onLogLine,
+    ...listeners,
     bucket: shape.feeds === undefined ? {} : { feed: true },
     // Only a bucket that is declared has a feed.
     buckets: { ...(shape.feeds && { [BUCKET]: {} }), ...(shape.indexed && indexedBuckets(shape.indexed)) },

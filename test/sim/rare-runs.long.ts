@@ -32,3 +32,18 @@ test("a new log is founded when most voters are lost, and the first member has o
 
 test("the trees are right after a run in which a bit of a digest flips, is counted in a leaf, and flips back", () =>
   assertPasses(1_226_000_812));
+
+test("a node that gets a disk from before its removal exits, and comes back with an empty one", () =>
+  assertPasses(1_231_000_970));
+
+test("a change of the layout that is committed only after all faults has its full time", () =>
+  assertPasses(1_231_001_915));
+
+test("a damaged copy of an agreed key that no majority has read is found by a read of all replicas", () =>
+  assertPasses(1_231_003_756));
+
+test("the last member serves although its clock was found off before the others left", () =>
+  assertPasses(1_231_002_410));
+
+test("a cursor may expire if it was taken without a node, right after the start of its feed", () =>
+  assertPasses(1_231_001_429));
