@@ -49,14 +49,7 @@ export class Contexts {
     const known = this.byKey.get(id);
     if (known !== undefined) this.byKey.delete(id);
     this.byKey.set(id, known === undefined ? seenOf(context) : higher(known, context));
-    if (this.byKey.size > this.keysMax) this.forgetOldest();
-  }
-
-  private forgetOldest(): void {
-    for (const oldest of this.byKey.keys()) {
-      this.byKey.delete(oldest);
-      return;
-    }
+    if (this.byKey.size > this.keysMax) this.byKey.deleteOldest();
   }
 }
 

@@ -9,6 +9,8 @@
 export class TransientMap<Key, Value> {
   private entries = new Map<Key, Value>();
   private addedLeft = ADDED_MIN;
+  /** The keys from the oldest on. A new iterator would have to step over the places of all that were deleted before. */
+  private fromOldest: Iterator<Key> | undefined;
 
   get size(): number {
     return this.entries.size;
@@ -31,6 +33,13 @@ export class TransientMap<Key, Value> {
     return this.entries.delete(key);
   }
 
+  /** Deletes the entry whose key was added first, in constant time. */
+  deleteOldest(): void {
+    if (this.entries.size === 0) return;
+    this.fromOldest ??= this.entries.keys();
+    this.entries.delete(this.fromOldest.next().value);
+  }
+
   /** The keys, in the order in which they were added. Do not add any while iterating. */
   keys(): IterableIterator<Key> {
     return this.entries.keys();
@@ -43,11 +52,13 @@ export class TransientMap<Key, Value> {
 
   clear(): void {
     this.entries = new Map();
+    this.fromOldest = undefined;
     this.addedLeft = ADDED_MIN;
   }
 
   private renew(): void {
     this.entries = new Map(this.entries);
+    this.fromOldest = undefined;
     this.addedLeft = Math.max(ADDED_MIN, COPY_FACTOR * this.entries.size);
   }
 }
