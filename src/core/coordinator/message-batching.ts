@@ -9,7 +9,6 @@
  * same for timers.
  */
 
-import { bytesToMapKey } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Clock, NodeId } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
@@ -301,40 +300,4 @@ export class GroupingClock implements Clock {
     this.due.set(dueMs, group);
     return group;
   }
-}
-
-/** How long a decided state waits for others. Reads below a majority lack it meanwhile. */
-const LATE_MS = 20;
-
-export interface LateMergesParts {
-  readonly call: Call;
-  readonly clock: Clock;
-  readonly limits: Limits;
-  /** Runs a step later in this turn; see turn.ts. */
-  readonly later: (step: () => void) => void;
-}
-
-/**
- * Calls as `parts.call` does, but merges, of one row each, a moment later. That is for the decided states of agreed cells.
- *
- * Nobody waits for them: a majority has accepted each of them, so every read finds it there. So they leave together, which
- * costs each owner one message and one commit for many cells. Of a cell that changes all the time, only the last state is
- * sent. A merge that is replaced gets no reply.
- */
-export function withLateMerges(parts: LateMergesParts): Call {
-  const batcher = new MessageBatcher({ ...parts, onFull() {} });
-  /** The functions that send the waiting merges, one for each owner and row. */
-  const waiting = new Map<string, () => void>();
-  const release = () => {
-    for (const send of waiting.values()) send();
-    waiting.clear();
-  };
-  return (to, request, timeoutMs, onReply) => {
-    const asked: Request = request;
-    const entry = asked.kind === "merge" ? asked.entries[0] : undefined;
-    if (entry === undefined) return parts.call(to, request, timeoutMs, onReply);
-    if (waiting.size === 0) parts.clock.after(LATE_MS, release);
-    waiting.set(`${to} ${bytesToMapKey(entry.row)}`, () => void batcher.call(to, request, timeoutMs, onReply));
-    return () => {};
-  };
 }

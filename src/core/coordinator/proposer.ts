@@ -5,7 +5,7 @@
  *   prepare   a majority promises to accept nothing under a lower ballot, and tells what it has. The state with the
  *             highest ballot is current, and the requests make the next one of it (agreed-change.ts)
  *   accept    once a majority has accepted the next state, it is decided, and the clients get their answers
- *   merge     the decided state goes into the rows of all owners (message-batching.ts)
+ *   merge     the decided state goes into the rows of all owners (late-merges.ts)
  *
  * With each state, the owners promise the ballot of the proposer's next change too. So that change begins with `accept`,
  * and takes one round trip.
@@ -378,8 +378,8 @@ export class Proposer {
     for (const waiting of this.waiting) {
       const { status, version, state } = answers.get(waiting) as RequestOutcome;
       const bytes = state === undefined ? undefined : stateForReply(waiting, status, state);
-      const outcome = { status, state: bytes, version, mayHaveApplied: status === "unknown", detail: "" };
-      waiting.reply({ kind: "propose-reply", ...outcome });
+      const mayHaveApplied = status === "unknown";
+      waiting.reply({ kind: "propose-reply", status, state: bytes, version, mayHaveApplied, detail: "" });
     }
     this.end(promised);
   }

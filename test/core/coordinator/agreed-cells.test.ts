@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { AgreedCells } from "../../../src/core/coordinator/agreed-cells.js";
-import { withLateMerges } from "../../../src/core/coordinator/message-batching.js";
+import { withLateMerges } from "../../../src/core/coordinator/late-merges.js";
 import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
 import { NO_CHANGES } from "../../../src/core/crdt/known-changes.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
@@ -58,7 +58,7 @@ beforeEach(() => {
   const clock = { nowMs: () => nowMs, wallMs: () => nowMs, after };
   const later = (step: () => void) => soon.push(step);
   cells = new AgreedCells({
-    call: withLateMerges({ call, clock, later, limits: DEFAULT_LIMITS }),
+    call: withLateMerges({ call, clock, limits: DEFAULT_LIMITS }),
     clock,
     random: new SeededRandom(1),
     meter: { count: () => {}, observe: () => {} } as never,

@@ -1,0 +1,77 @@
+/**
+ * Late merges: how the decided states of agreed cells reach the rows of their owners.
+ *
+ * Nobody waits for these merges: a majority has accepted each state, so every read of a majority finds it. So they wait
+ * for one another, and then for the next `accept` to the same owner. With that they share a write to the socket and a
+ * commit. Of a cell that changes all the time, only the last state is sent.
+ */
+
+import { bytesToMapKey } from "../../util/bytes.js";
+import type { Limits } from "../config/limits.js";
+import type { Cancel, Clock, NodeId } from "../ports.js";
+import type { Entry, Request } from "../rpc/messages.js";
+import type { Call } from "../rpc/rpc.js";
+
+/** How long decided states wait for others before they may leave with an `accept`. */
+const GATHER_MS = 5;
+/** How long they wait at most. Reads below a majority lack them meanwhile. */
+const LATE_MS_MAX = 10;
+
+export interface LateMergesParts {
+  readonly call: Call;
+  readonly clock: Pick<Clock, "nowMs" | "after">;
+  readonly limits: Pick<Limits, "gatherItemsMax" | "gatherBytesMax" | "requestDeadlineMs">;
+}
+
+/** The next message to one owner. */
+interface Waiting {
+  /** The last decided state of each row. */
+  readonly entries: Map<string, Entry>;
+  bytes: number;
+  readonly sinceMs: number;
+  readonly cancelTimer: Cancel;
+}
+
+/** Calls as `parts.call` does, but sends merges a moment later, and never replies to them. */
+export function withLateMerges({ call, clock, limits }: LateMergesParts): Call {
+  const byOwner = new Map<NodeId, Waiting>();
+
+  const send = (to: NodeId, { entries, cancelTimer }: Waiting) => {
+    cancelTimer();
+    byOwner.delete(to);
+    call(to, { kind: "merge", cause: "read-repair", entries: [...entries.values()] }, limits.requestDeadlineMs, ignore);
+  };
+
+  const begin = (to: NodeId): Waiting => {
+    const cancelTimer = clock.after(LATE_MS_MAX, () => send(to, waiting));
+    const waiting: Waiting = { entries: new Map(), bytes: 0, sinceMs: clock.nowMs(), cancelTimer };
+    byOwner.set(to, waiting);
+    return waiting;
+  };
+
+  const add = (to: NodeId, entry: Entry) => {
+    const bytes = entry.row.length + entry.state.length;
+    const former = byOwner.get(to);
+    const isFull =
+      former !== undefined &&
+      (former.entries.size >= limits.gatherItemsMax || former.bytes + bytes > limits.gatherBytesMax);
+    if (isFull) send(to, former);
+    const waiting = byOwner.get(to) ?? begin(to);
+    waiting.entries.set(bytesToMapKey(entry.row), entry);
+    waiting.bytes += bytes;
+  };
+
+  return (to, request, timeoutMs, onReply) => {
+    const asked: Request = request;
+    if (asked.kind === "merge") {
+      for (const entry of asked.entries) add(to, entry);
+      return ignore;
+    }
+    const cancel = call(to, request, timeoutMs, onReply);
+    const waiting = asked.kind === "accept" ? byOwner.get(to) : undefined;
+    if (waiting !== undefined && clock.nowMs() - waiting.sinceMs >= GATHER_MS) send(to, waiting);
+    return cancel;
+  };
+}
+
+function ignore(): void {}
