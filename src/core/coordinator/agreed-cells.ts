@@ -7,6 +7,7 @@
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
+import { TransientMap, TransientSet } from "../../util/transient-map.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import type { QueuedRequest } from "./agreed-change.js";
 import { type PromisedBallot, type ProposalParts, Proposer } from "./proposer.js";
@@ -29,13 +30,13 @@ export interface AgreedCellsParts extends ProposalParts {
 
 export class AgreedCells {
   /** For each row, the requests that wait while others of their cell are being decided. */
-  private readonly queues = new Map<string, QueuedRequest[]>();
-  private readonly promised = new Map<string, PromisedBallot & { readonly atMs: number }>();
+  private readonly queues = new TransientMap<string, QueuedRequest[]>();
+  private readonly promised = new TransientMap<string, PromisedBallot & { readonly atMs: number }>();
   private promisedBytes = 0;
   /** How many requests have no answer yet, and the bytes of their values. */
   private open = 0;
   private openBytes = 0;
-  private readonly running = new Set<Proposer>();
+  private readonly running = new TransientSet<Proposer>();
   private isDraining = false;
   private isStopped = false;
 
@@ -115,14 +116,14 @@ export class AgreedCells {
     proposer.begin(this.takePromised(name));
   }
 
-  private keep(name: string, promised: PromisedBallot): void {
-    const { length } = promised.state;
+  private keep(name: string, { ballot, step, state }: PromisedBallot): void {
+    const { length } = state;
     if (this.promised.size >= PROMISED_MAX || this.promisedBytes + length > PROMISED_BYTES_MAX) {
       this.promised.clear();
       this.promisedBytes = 0;
     }
     this.promisedBytes += length;
-    this.promised.set(name, { ...promised, atMs: this.parts.clock.nowMs() });
+    this.promised.set(name, { ballot, step, state, atMs: this.parts.clock.nowMs() });
   }
 
   /**

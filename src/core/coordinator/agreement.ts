@@ -194,8 +194,9 @@ export function writeAgreed(
   }
   if (request.id === undefined && request.attempt?.repeatedMs !== undefined)
     return refuse({ ...failureBeforeSending("timeout", level, UNSURE), mayHaveApplied: true });
-  const place = locateAgreed(parts, request);
-  const old = locate(parts, request).owners.filter(({ node, alive }) => alive && parts.isBeforeAgreement(node));
+  const located = locate(parts, request);
+  const place = withAbleOwners(parts, located);
+  const old = located.owners.filter(({ node, alive }) => alive && parts.isBeforeAgreement(node));
   if (old.length > 0) return refuse(failureBeforeSending("unavailable", level, earlierReleaseText(old)));
   const tooEarly = op.kind === "put" && op.expiresAtMs !== undefined ? parts.expiryRefusal() : undefined;
   if (tooEarly !== undefined) return refuse(failureBeforeSending("unavailable", level, tooEarly));
@@ -210,7 +211,7 @@ export function writeAgreed(
     fence: request.fence,
     id: request.id,
   };
-  const write = new AgreedWrite(parts, request, place, { ...wanted, op }, done);
+  const write = new AgreedWrite(parts, request, place, wanted, done);
   const isConditional = wanted.condition.kind !== "always" || wanted.fence !== undefined;
   const begin = () => write.send(highestTimeUs(request.context));
   if (isConditional && parts.lostData.covers(() => place.row)) write.ifKnown(begin);

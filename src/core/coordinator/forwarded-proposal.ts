@@ -14,7 +14,7 @@ import { ReplicaCalls } from "./quorum-request.js";
 
 /** The location, in which owners that are not connected, or run an earlier release, count as down. */
 export function withAbleOwners(parts: CoordinatorParts, { row, owners, otherLayoutOwners }: RowLocation): RowLocation {
-  const ifAble = (owner: Owner) => ({ ...owner, alive: owner.alive && parts.canAgree(owner.node) });
+  const ifAble = (owner: Owner) => (!owner.alive || parts.canAgree(owner.node) ? owner : { ...owner, alive: false });
   return { row, owners: owners.map(ifAble), otherLayoutOwners: otherLayoutOwners?.map(ifAble) };
 }
 
@@ -56,7 +56,7 @@ export class ForwardedProposal {
     private readonly order: ProposalInput,
     private readonly done: (end: ProposalEnd, calls: ReplicaCalls) => void,
   ) {
-    this.candidates = place.owners.flatMap(({ node, alive }) => (alive ? [node] : []));
+    this.candidates = place.owners.filter(({ alive }) => alive).map(({ node }) => node);
     this.calls = new ReplicaCalls(parts, order.deadlineMs, () => this.fail("timeout"));
   }
 

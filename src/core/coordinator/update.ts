@@ -81,7 +81,7 @@ export class UpdatePath {
     private readonly host: UpdateHost,
   ) {
     const inOrder = request.op.kind === "edit-redis" ? ownersForRedis(parts, owners) : ranked(owners, hereOf(parts));
-    this.candidates = inOrder.flatMap(({ node, alive }) => (alive ? [node] : []));
+    this.candidates = inOrder.filter(({ alive }) => alive).map(({ node }) => node);
   }
 
   /** Whether an owner may have made the change. */

@@ -124,7 +124,8 @@ function decode(bytes: Uint8Array): State {
   if (((flags & HAS_FENCE) !== 0) !== fence > 0) throw new MalformedBytes("a fencing token of 0");
   if (tombstone && contentType.length + value.length > 0) throw new MalformedBytes("a tombstone with a value");
   if (tombstone && expiry !== undefined) throw new MalformedBytes("a tombstone with an expiry");
-  return { stamp, version, tombstone, contentType, value, fence, known, ...ofTransactions, ...expiry };
+  const plain = { stamp, version, tombstone, contentType, value, fence, known };
+  return ofTransactions === undefined && expiry === undefined ? plain : { ...plain, ...ofTransactions, ...expiry };
 }
 
 function readTransactionFields(reader: Reader, flags: number): Pick<Agreed, "slot" | "barredUs" | "calls"> {

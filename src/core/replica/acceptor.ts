@@ -19,7 +19,7 @@
  * admitted it again.
  */
 
-import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
+import { copyOf, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
 import type { AnyLattice } from "../crdt/registry.js";
@@ -383,13 +383,13 @@ function behind(above: Stamp): AgreementAnswer {
 }
 
 export function agreementKeyOf(row: Uint8Array): Uint8Array {
-  const key = Uint8Array.from(row);
+  const key = copyOf(row);
   key[0] = SPACE.agreements;
   return key;
 }
 
 export function rowOfAgreementKey(key: Uint8Array): Uint8Array {
-  const row = Uint8Array.from(key);
+  const row = copyOf(key);
   row[0] = SPACE.rows;
   return row;
 }
