@@ -52,6 +52,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "compare-and-set, beside ordinary writes and etcd",
       load: () => import("./compare-and-set/compare-and-set.js"),
     },
+    updates: {
+      purpose: "increments of counters and additions to sets, beside puts",
+      load: () => import("./requests/updates.js"),
+    },
     transactions: {
       purpose: "transfers between two and ten keys, with and without contention, beside etcd",
       load: () => import("./compare-and-set/transfers.js"),

@@ -21,17 +21,21 @@ import { ratioSpread, spreadOf } from "../shared/spread.js";
 const BATCH_KEYS = 100;
 const PUTS_IN_FLIGHT = 64;
 const BATCHES_IN_FLIGHT = 8;
+/** An import is a new process, and sorts windows that begin small. Both would dominate a file of two seconds. */
+const IMPORT_FACTOR = 8;
 const BUCKET = "bulk";
 const SINGLE = "single puts";
 
 interface Way {
   readonly name: string;
+  /** How many times as many keys it stores in a round as the single puts do. */
+  readonly factor: number;
   /** Resolves with the seconds that it took. */
   store(keys: readonly string[], value: string): Promise<number>;
 }
 
 export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Result> {
-  const [rounds, keys] = tiny ? [1, 100] : quick ? [2, 4000] : [4, 10_000];
+  const [rounds, keys] = tiny ? [1, 100] : quick ? [2, 4000] : [3, 10_000];
   const rows = await closingAfter(async (keep) => {
     const cluster = await benchCluster(keep, {});
     const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: 30_000 });
@@ -39,10 +43,11 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
     const ways = waysOf(cluster, client, join(keep(temporaryFolder()).path, "records.ndjson"));
     let written = 0;
     const turn = async (way: Way, valueBytes: number) => {
-      const names = Array.from({ length: keys }, () => `key ${written++}`);
+      const count = keys * way.factor;
+      const names = Array.from({ length: count }, () => `key ${written++}`);
       const endTurn = beginTurn(`keys with ${valueBytes} bytes, by ${way.name}`, pidsOf(cluster));
       const seconds = await way.store(names, randomBytes(valueBytes).toString("base64url").slice(0, valueBytes));
-      return { perSecond: keys / seconds, micros: (endTurn(keys) ?? 0) / keys };
+      return { perSecond: count / seconds, micros: (endTurn(count) ?? 0) / count };
     };
     onProgress?.("warming up");
     for (const way of tiny ? [] : [...ways, ...ways.slice(0, 1)]) await turn(way, 100);
@@ -83,7 +88,7 @@ export async function run({ quick, tiny, onProgress }: BenchOptions): Promise<Re
     rows,
     reference: SINGLE,
     notes: [
-      `Three nodes, three replicas, QUORUM, synced. ${rounds} rounds of ${keys} keys; ${PUTS_IN_FLIGHT} puts or ${BATCHES_IN_FLIGHT} batches in flight. CPU: of all nodes.`,
+      `Three nodes, three replicas, QUORUM, synced. ${rounds} rounds of ${keys} keys, and ${IMPORT_FACTOR} times as many for an import; ${PUTS_IN_FLIGHT} puts or ${BATCHES_IN_FLIGHT} batches in flight. CPU: of all nodes.`,
     ],
   };
 }
@@ -104,10 +109,11 @@ function waysOf(cluster: TestCluster, client: MurmurClient, file: string): Way[]
   return [
     {
       name: SINGLE,
+      factor: 1,
       store: (keys, value) =>
         inFlight(PUTS_IN_FLIGHT, keys.length, (index) => bucket.put(keys[index] as string, value)),
     },
-    { name: `batches of ${BATCH_KEYS}`, store: inBatches },
-    { name: "murmur import", store: imported },
+    { name: `batches of ${BATCH_KEYS}`, factor: 1, store: inBatches },
+    { name: "murmur import", factor: IMPORT_FACTOR, store: imported },
   ];
 }

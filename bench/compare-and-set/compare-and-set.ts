@@ -4,6 +4,9 @@
  * Each system has three processes on this machine, and its data on the same disk. The clients run in a closed loop: each
  * changes its own keys, or all change the same one. Who finds another version there tries again with that one. The variants
  * take turns, and each is divided by etcd in the same round.
+ *
+ * etcd's clients ask its leader. The counterpart is the first replica of a key, which `MurmurClient` asks. Any other node
+ * has to forward the change to that one.
  */
 import { createHistogram } from "node:perf_hooks";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
@@ -19,6 +22,8 @@ import { EtcdConnection } from "./etcd-connection.js";
 interface Plan {
   readonly rounds: number;
   readonly roundMs: number;
+  /** The time under full load before the rounds, for each system. V8 needs it to compile the code of the nodes. */
+  readonly warmUpMs: number;
   /** Of each client. */
   readonly keys: number;
   readonly clients: readonly number[];
@@ -30,12 +35,16 @@ interface System {
   readonly pids: readonly (number | undefined)[];
   /** Client number `index`. */
   readonly open: (index: number) => Promise<Changer>;
+  /** Whether client number `index` may have this key as its own. Without this function, any key will do. */
+  readonly suits?: (index: number, key: string) => Promise<boolean>;
 }
 
 interface Arm {
   readonly system: System;
   readonly clients: number;
   readonly isOneKey: boolean;
+  /** The keys of each client. */
+  readonly keys: readonly (readonly string[])[];
   /** By key; kept for the next round. */
   readonly versions: Map<string, string>;
   readonly rounds: Round[];
@@ -66,20 +75,26 @@ export async function run(options: BenchOptions): Promise<Result> {
     const agreed = { type: "register", writes: "agreed" } as const;
     const cluster = await benchCluster(keep, { nodes: NODES, buckets: { agreed } });
     const systems = [...(etcd === undefined ? [] : [await systemOf(etcd)]), ...systemsOf(cluster)];
-    const arms = armsOf(systems, plan);
-    for (const arm of arms) await measure(arm, plan);
+    const arms = await armsOf(systems, plan);
+    say("warming up");
+    for (const arm of arms) {
+      const isFullLoad = arm.clients === Math.max(...plan.clients);
+      await measure(arm, isFullLoad ? plan.warmUpMs : plan.roundMs, false);
+    }
     for (let round = 0; round < plan.rounds; round++) {
       say(`round ${round + 1} of ${plan.rounds}`);
-      for (const arm of round % 2 === 0 ? arms : [...arms].reverse()) arm.rounds.push(await measure(arm, plan));
+      for (const arm of round % 2 === 0 ? arms : [...arms].reverse()) arm.rounds.push(await measure(arm, plan.roundMs));
     }
     return resultOf(arms, plan, version);
   });
 }
 
 function planOf({ quick, tiny }: BenchOptions): Plan {
-  if (tiny) return { rounds: 1, roundMs: 30, keys: 2, clients: [4], rivals: 2 };
+  if (tiny) return { rounds: 1, roundMs: 30, warmUpMs: 30, keys: 2, clients: [4], rivals: 2 };
   const load = { keys: 20, clients: [1, 16, 64], rivals: 16 };
-  return quick ? { rounds: 2, roundMs: 300, ...load } : { rounds: 7, roundMs: 1_000, ...load };
+  return quick
+    ? { rounds: 2, roundMs: 300, warmUpMs: 300, ...load }
+    : { rounds: 7, roundMs: 1_000, warmUpMs: 12_000, ...load };
 }
 
 async function systemOf(etcd: EtcdCluster): Promise<System> {
@@ -92,18 +107,48 @@ function systemsOf(cluster: TestCluster): System[] {
   const ports = portsOf(cluster);
   const openIn = (bucket: string, isConditional: boolean) => (index: number) =>
     HttpChanger.open(ports[index % ports.length] as number, bucket, isConditional);
+  const isAtFirstReplica = async (index: number, key: string) => {
+    const { id, url } = cluster.nodes[index % ports.length] as TestCluster["nodes"][number];
+    const { owners } = (await (await fetch(`${url}/v1/owners/agreed/${key}`)).json()) as { owners: { node: string }[] };
+    return owners[0]?.node === id;
+  };
   return [
-    { name: "agreed", pids, open: openIn("agreed", true) },
+    { name: "agreed, first replica", pids, open: openIn("agreed", true), suits: isAtFirstReplica },
+    { name: "agreed, any node", pids, open: openIn("agreed", true) },
     { name: "ordinary, QUORUM", pids, open: openIn("values", false) },
   ];
 }
 
-function armsOf(systems: readonly System[], { clients, rivals }: Plan): Arm[] {
-  const loads = [...clients.map((count) => ({ clients: count, isOneKey: false })), { clients: rivals, isOneKey: true }];
-  return loads.flatMap((load) => systems.map((system) => ({ ...load, system, versions: new Map(), rounds: [] })));
+async function armsOf(systems: readonly System[], plan: Plan): Promise<Arm[]> {
+  const arms: Arm[] = [];
+  const add = (system: System, isOneKey: boolean, keys: Arm["keys"]) =>
+    arms.push({ system, clients: keys.length, isOneKey, keys, versions: new Map(), rounds: [] });
+  for (const clients of plan.clients) {
+    for (const system of systems) {
+      const keysOf = (_: unknown, index: number) => ownKeys(system, index, `${arms.length}-${index}`, plan.keys);
+      add(system, false, await Promise.all(Array.from({ length: clients }, keysOf)));
+    }
+  }
+  for (const system of systems.filter(({ suits }) => suits === undefined)) {
+    add(system, true, new Array(plan.rivals).fill(["one"]));
+  }
+  return arms;
 }
 
-async function measure({ system, clients, isOneKey, versions }: Arm, { roundMs, keys }: Plan): Promise<Round> {
+async function ownKeys({ suits }: System, index: number, prefix: string, count: number): Promise<string[]> {
+  const keys: string[] = [];
+  for (let serial = 0; keys.length < count; serial++) {
+    const key = `${prefix}-${serial}`;
+    if (suits === undefined || (await suits(index, key))) keys.push(key);
+  }
+  return keys;
+}
+
+async function measure(
+  { system, clients, isOneKey, keys, versions }: Arm,
+  roundMs: number,
+  counts = true,
+): Promise<Round> {
   const all = await Promise.all(Array.from({ length: clients }, (_, index) => system.open(index)));
   const micros = createHistogram();
   const startedMs = performance.now();
@@ -115,8 +160,9 @@ async function measure({ system, clients, isOneKey, versions }: Arm, { roundMs, 
   let changes = 0;
   let failures = 0;
   const loop = async (changer: Changer, index: number) => {
+    const own = keys[index] as readonly string[];
     for (let count = 0; performance.now() < endsMs; count++) {
-      const key = isOneKey ? "one" : `${clients}-${index}-${count % keys}`;
+      const key = own[count % own.length] as string;
       const askedMs = performance.now();
       for (let isMade = false; !isMade && performance.now() < endsMs; ) {
         const end = await new Promise<End>((done) => changer.change(key, versions.get(key), VALUE, done));
@@ -131,7 +177,8 @@ async function measure({ system, clients, isOneKey, versions }: Arm, { roundMs, 
   try {
     await Promise.all(all.map(loop));
     const seconds = (performance.now() - startedMs) / 1000;
-    const cpu = endTurn(changes);
+    // Only turns that end are in a profile.
+    const cpu = counts ? endTurn(changes) : undefined;
     const p50Millis = micros.percentile(50) / 1000;
     const p99Millis = micros.percentile(99) / 1000;
     return { changes, failures, perSecond: changes / seconds, p50Millis, p99Millis, cpuMicros: cpu };
@@ -158,7 +205,7 @@ function resultOf(arms: readonly Arm[], plan: Plan, version: string | undefined)
       version === undefined
         ? "etcd is not installed here (Debian: etcd-server), so there is no comparison."
         : `etcd ${version}: ${NODES} members, as they are by default; transactions over gRPC, all sent to the leader.`,
-      "MurmurDB: the clients are spread over the nodes.",
+      "MurmurDB: the clients are spread over the nodes. With `first replica`, each has keys whose first replica is its node.",
       ...(failures === 0 ? [] : [`${failures} requests were answered with an error; they are not counted.`]),
     ],
     charted: "changes/s",
