@@ -20,25 +20,25 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "reads-do-not-settle",
     defect: "a read answers a state that may not be decided",
-    killedBy: { nodes: 5, seed: 71 },
+    killedBy: { nodes: 5, seed: 50 },
     edits: [{ file: COORDINATOR, find: "if (isDecided)\n", replace: "if (true)\n" }],
   },
   {
     name: "too-few-decide",
     defect: "a state counts as decided though one owner less than a majority has accepted it",
-    killedBy: { nodes: 3, seed: 82 },
+    killedBy: { nodes: 3, seed: 187 },
     edits: [{ file: PROPOSAL, find: "owners >= majority", replace: "owners >= majority - 1" }],
   },
   {
     name: "refusals-do-not-settle",
     defect: "a condition fails on a state that may not be decided",
-    killedBy: { nodes: 5, seed: 400 },
+    killedBy: { nodes: 5, seed: 12 },
     edits: [{ file: PROPOSAL, find: "if (isDecided && !this.isSent)", replace: "if (true)" }],
   },
   {
     name: "confirmed-is-a-new-version",
     defect: "a state that is only confirmed gets a new version",
-    killedBy: { nodes: 5, seed: 3 },
+    killedBy: { nodes: 5, seed: 8 },
     edits: [
       { file: JUDGE, find: "{ ...current, stamp: ballot }", replace: "{ ...current, stamp: ballot, version: ballot }" },
     ],
@@ -46,7 +46,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "reads-of-rows-alone",
     defect: "a read does not ask what owners have accepted",
-    killedBy: { nodes: 3, seed: 21 },
+    killedBy: { nodes: 3, seed: 13 },
     edits: [
       {
         file: ACCEPTOR,
@@ -58,7 +58,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "retry-over-newer",
     defect: "a change that may have been made is made again over a newer one",
-    killedBy: { nodes: 3, seed: 5 },
+    killedBy: { nodes: 3, seed: 4 },
     edits: [
       {
         file: JUDGE,
@@ -71,7 +71,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "retry-says-refused",
     defect: "a second attempt says that the condition fails, though the first attempt may be made",
-    killedBy: { nodes: 3, seed: 32 },
+    killedBy: { nodes: 3, seed: 71 },
     edits: [
       { file: PROPOSAL, find: "if (isDecided && !this.isSent)", replace: "if (isDecided)" },
       { file: JUDGE, find: 'isSent && request.id === undefined && isReplaced ? "unknown" : ', replace: "" },
@@ -80,7 +80,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "ordinary-writes-beside",
     defect: "some writes are merged into the rows without an agreement",
-    killedBy: { nodes: 5, seed: 2 },
+    killedBy: { nodes: 5, seed: 3 },
     edits: [
       {
         file: PROPOSAL,
@@ -93,7 +93,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "undecided-in-rows",
     defect: "an accepted state is stored in the row, from where syncs move it to others",
-    killedBy: { nodes: 5, seed: 71 },
+    killedBy: { nodes: 5, seed: 50 },
     edits: [
       {
         file: ACCEPTOR,
@@ -106,25 +106,25 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "pruned-promise-is-forgotten",
     defect: "a record is deleted while its promise still counts",
-    killedBy: { nodes: 5, seed: 614 },
+    killedBy: { nodes: 5, seed: 1052 },
     edits: [{ file: ACCEPTOR, find: "if (promised.timeUs > this.floorUs)\n", replace: "if (false)\n" }],
   },
   {
     name: "new-disk-without-floor",
     defect: "an owner with a new disk takes part at once",
-    killedBy: { nodes: 5, seed: 103 },
+    killedBy: { nodes: 5, seed: 90 },
     edits: [{ file: JOIN, find: "if (isFirstStore())", replace: "if (true)" }],
   },
   {
     name: "floor-is-not-told",
     defect: "the others do not refuse the ballots that an owner with a new disk may have promised",
-    killedBy: { nodes: 5, seed: 61 },
+    killedBy: { nodes: 5, seed: 218 },
     edits: [{ file: JOIN, find: "acceptor.raiseFloor(floorUs, ", replace: "acceptor.raiseFloor(0, " }],
   },
   {
     name: "rows-by-version",
     defect: "rows are ordered by the version of their content, and not by the ballot that decided them",
-    killedBy: { nodes: 5, seed: 9683 },
+    killedBy: { nodes: 5, seed: 17 },
     edits: [
       {
         file: PROPOSAL,
@@ -148,13 +148,13 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "together-on-one-state",
     defect: "changes that are decided together are all made on the state before them",
-    killedBy: { nodes: 5, seed: 3 },
+    killedBy: { nodes: 5, seed: 10 },
     edits: [{ file: JUDGE, find: "? current : state, request", replace: "? current : current, request" }],
   },
   {
     name: "answers-of-a-lost-state",
     defect: "a second attempt gives the answers of the first, whose state another one has replaced",
-    killedBy: { nodes: 5, seed: 10 },
+    killedBy: { nodes: 5, seed: 15 },
     edits: [
       {
         file: PROPOSAL,
