@@ -84,6 +84,8 @@ const POLL_HEARTBEATS = 4;
 const WAIT_ELECTION_TIMEOUTS = 4;
 /** The least time that a proposal or a read waits, for machines that are slower than their limits assume. */
 const WAIT_MS_MIN = 7000;
+/** After this many election timeouts without a leader, a node asks its peers whether they have a later state. */
+const CATCH_UP_ELECTION_TIMEOUTS = 10;
 
 export class ClusterLog {
   private readonly driver: RaftDriver;
@@ -96,6 +98,8 @@ export class ClusterLog {
   /** The factor by which the election timeout is stretched, from 1 to `BACK_OFF_MAX`. */
   private backOff = 1;
   private lastLeader: NodeId | undefined;
+  /** How many election timeouts in a row have passed without a leader. */
+  private leaderlessTimeouts = 0;
   /** When the leader, or the node that would found a log, polls the nodes next. */
   private nextPollMs = 0;
   private isPolling = false;
@@ -186,6 +190,18 @@ export class ClusterLog {
     const hasFailed = before !== "follower" && raft.role !== "leader" && couldWin;
     this.backOff = Math.min(BACK_OFF_MAX, Math.max(1, this.backOff * (hasFailed ? 2 : BACK_OFF_KEPT)));
     this.electionDeadlineMs = nowMs + jitter(this.parts.world.random, this.electionTimeoutMs, 1 / ELECTION_HEARTBEATS);
+    this.catchUpWithoutLeader();
+  }
+
+  /**
+   * Asks one peer after the other for a later state, if no leader has brought one for long. The first member founds a new
+   * log, but by an outdated state that is another node, perhaps one that has left. Each would then wait for the other.
+   */
+  private catchUpWithoutLeader(): void {
+    if (this.state === undefined || ++this.leaderlessTimeouts < CATCH_UP_ELECTION_TIMEOUTS) return;
+    const peers = this.nodes().slice(1);
+    const peer = peers[this.leaderlessTimeouts % peers.length];
+    if (peer !== undefined) this.fetch(peer);
   }
 
   private get electionTimeoutMs(): number {
@@ -194,7 +210,9 @@ export class ClusterLog {
 
   private noteLeader(): void {
     const { leader } = this;
-    if (leader === undefined || leader === this.lastLeader) return;
+    if (leader === undefined) return;
+    this.leaderlessTimeouts = 0;
+    if (leader === this.lastLeader) return;
     this.lastLeader = leader;
     this.parts.world.log.info(`${leader} leads the cluster log`, { term: this.driver.raft.currentTerm });
   }
@@ -221,7 +239,7 @@ export class ClusterLog {
     this.driver.renew();
   }
 
-  /** A peer knows a later step: this node fetches its state, which needs no leader. */
+  /** Fetches the state of a peer that may have a later one. That needs no leader. */
   fetch(from: NodeId): void {
     if (this.isFetching || !this.runsClusterLog(from)) return;
     this.isFetching = true;

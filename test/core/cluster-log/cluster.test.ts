@@ -184,6 +184,23 @@ test("when most voters have lost their disks and all members run, a new log goes
   assert.deepEqual(kindsOf(stateOf(cluster, "n1")), ["found", "bucket", "recover", "disk", "disk"]);
 });
 
+test("a new log begins when the only voter gets back a disk from before the others had left", () => {
+  const cluster = founded();
+  propose(cluster, "n2", planOf(cluster, "n2", ["n2", "n3"], [], 2));
+  const isLeaving = () => stateOf(cluster, "n2").topology.leaving.includes("n1");
+  cluster.runUntil(() => stateOf(cluster, "n2").topology.phase === "stable" && isLeaving());
+  cluster.disk("n2").copy();
+  settle(cluster);
+  assert.deepEqual(votersOf(cluster, "n2"), ["n2"]);
+  for (const id of ["n1", "n2"]) cluster.crash(id);
+  cluster.disk("n2").restore("files");
+  cluster.start("n2");
+  assert.ok(isLeaving());
+  cluster.run(60_000);
+  assert.equal(whyNoLeader(cluster), undefined);
+  assert.deepEqual(propose(cluster, "n3", { kind: "stage", wanted: undefined }), { kind: "done" });
+});
+
 test("recovery is refused while a majority answers, and former voters join the new log", () => {
   const cluster = founded();
   const recover = () => resultOf<ProposalOutcome>(cluster, (done) => clusterLogOf(cluster, "n3").recover("ada", done));
