@@ -47,3 +47,9 @@ test("the last member serves although its clock was found off before the others 
 
 test("a cursor may expire if it was taken without a node, right after the start of its feed", () =>
   assertPasses(1_231_001_429));
+
+test("a new log is founded when the only voter comes back with a state in which another node is the first", () =>
+  assertPasses(1_232_000_528));
+
+test("a feed may deliver an earlier delete of a key whose value has expired and was collected", () =>
+  assertPasses(1_232_001_008));

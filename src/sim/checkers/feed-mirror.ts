@@ -99,7 +99,9 @@ export class FeedMirror {
     const cell = { key, sort: change.sort ?? NO_BYTES, view: change.view, isCleared: false };
     const before = this.cells.get(nameOf(cell));
     // A key whose tombstone is collected has no stamp, and a tombstone that comes again may be an earlier one.
-    const isOrdered = this.hasOrder && before !== undefined && (hasValue(cell) || (hasValue(before) && stampOf(cell)));
+    // A value that has expired is collected as a tombstone is.
+    const isOrdered =
+      this.hasOrder && before !== undefined && (hasValue(cell) || (this.hasLiveValue(before) && stampOf(cell)));
     if (isOrdered && isBelow(stampOf(cell), stampOf(before))) this.fail(cell, "a key went back");
     this.cells.set(nameOf(cell), cell);
   }
@@ -152,6 +154,11 @@ export class FeedMirror {
     if (hasValue(mirrored)) return isBelow(stampOf(mirrored), stamp);
     // A delete without a stamp is that of a later tombstone, which was collected.
     return isValue && stampOf(mirrored) !== undefined && isBelow(stampOf(mirrored), stamp);
+  }
+
+  private hasLiveValue({ view }: Mirrored): boolean {
+    const nowMs = this.host.cluster.clock.wallMs();
+    return view.contents.some(({ expiresAtMs }) => expiresAtMs === undefined || expiresAtMs > nowMs);
   }
 
   private get hasOrder(): boolean {
