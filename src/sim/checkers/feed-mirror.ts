@@ -99,9 +99,8 @@ export class FeedMirror {
     const cell = { key, sort: change.sort ?? NO_BYTES, view: change.view, isCleared: false };
     const before = this.cells.get(nameOf(cell));
     // A key whose tombstone is collected has no stamp, and a tombstone that comes again may be an earlier one.
-    // A value that has expired is collected as a tombstone is.
     const isOrdered =
-      this.hasOrder && before !== undefined && (hasValue(cell) || (this.hasLiveValue(before) && stampOf(cell)));
+      this.hasOrder && before !== undefined && (hasValue(cell) || (this.isStillStored(before) && stampOf(cell)));
     if (isOrdered && isBelow(stampOf(cell), stampOf(before))) this.fail(cell, "a key went back");
     this.cells.set(nameOf(cell), cell);
   }
@@ -156,9 +155,11 @@ export class FeedMirror {
     return isValue && stampOf(mirrored) !== undefined && isBelow(stampOf(mirrored), stamp);
   }
 
-  private hasLiveValue({ view }: Mirrored): boolean {
-    const nowMs = this.host.cluster.clock.wallMs();
-    return view.contents.some(({ expiresAtMs }) => expiresAtMs === undefined || expiresAtMs > nowMs);
+  /** Whether the cell has a value that cannot have been collected: an expired one stays for at least `carrierAgeMaxMs`. */
+  private isStillStored({ view }: Mirrored): boolean {
+    const { clock, config } = this.host.cluster;
+    const collectableMs = clock.wallMs() - config.limits.carrierAgeMaxMs;
+    return view.contents.some(({ expiresAtMs }) => expiresAtMs === undefined || expiresAtMs > collectableMs);
   }
 
   private get hasOrder(): boolean {
