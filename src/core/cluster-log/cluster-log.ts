@@ -194,8 +194,10 @@ export class ClusterLog {
   }
 
   /**
-   * Asks one peer after the other for a later state, if no leader has brought one for long. The first member founds a new
-   * log, but by an outdated state that is another node, perhaps one that has left. Each would then wait for the other.
+   * Asks one peer after the other for a later state, if this node has had no leader for long.
+   *
+   * Only the first member founds a new log. An outdated state may name another node as the first, such as one that has
+   * left. The real first member would then wait for that node, and all others would wait for the real one.
    */
   private catchUpWithoutLeader(): void {
     if (this.state === undefined || ++this.leaderlessTimeouts < CATCH_UP_ELECTION_TIMEOUTS) return;
