@@ -125,8 +125,7 @@ export class Tombstones {
   /** Whether a whole record is collectable, as far as this node can tell. Throws StorageDamage. */
   isDead(row: Uint8Array, record: Uint8Array): boolean {
     const lattice = this.parts.latticeOf(bucketOfRow(row));
-    const state = uncheckedState(lattice, record);
-    if (state === undefined || !this.seemsDead(lattice, state)) return false;
+    if (judgeUnchecked(lattice, record, (state) => this.seemsDead(lattice, state)) !== true) return false;
     stateOfRecord(row, record);
     return true;
   }
@@ -138,15 +137,15 @@ export class Tombstones {
    */
   collectable(row: Uint8Array, record: Uint8Array, votedUpToUs: number | undefined): Collectable | undefined {
     const lattice = this.parts.latticeOf(bucketOfRow(row));
-    const state = uncheckedState(lattice, record);
-    if (state === undefined) return undefined;
-    const isDead = this.seemsDead(lattice, state);
-    const upToUs = isDead ? 0 : this.votableUs(lattice, state, record, votedUpToUs);
-    if (!isDead && upToUs === 0) return undefined;
-    // The checksum is verified last, because most rows have nothing to collect.
-    stateOfRecord(row, record);
-    const digest = isDead ? copyOf(digestOfRecord(record)) : digestOfIds(lattice, row, state, upToUs);
-    return { row, upToUs, digest };
+    return judgeUnchecked(lattice, record, (state) => {
+      const isDead = this.seemsDead(lattice, state);
+      const upToUs = isDead ? 0 : this.votableUs(lattice, state, record, votedUpToUs);
+      if (!isDead && upToUs === 0) return undefined;
+      // The checksum is verified last, because most rows have nothing to collect.
+      stateOfRecord(row, record);
+      const digest = isDead ? copyOf(digestOfRecord(record)) : digestOfIds(lattice, row, state, upToUs);
+      return { row, upToUs, digest };
+    });
   }
 
   private votableUs(lattice: AnyLattice, state: unknown, record: Uint8Array, votedUpToUs: number | undefined): number {
@@ -230,10 +229,13 @@ export class Tombstones {
   }
 }
 
-/** The state in a record whose checksum is not verified; undefined if it cannot be decoded. */
-function uncheckedState(lattice: AnyLattice, record: Uint8Array): unknown {
+/**
+ * Judges the state in a record whose checksum is not verified. Returns undefined if the state is malformed. Some parts
+ * of a state are decoded only when they are read (crdt/known-changes.ts), so `judge` may be the first to notice that.
+ */
+function judgeUnchecked<T>(lattice: AnyLattice, record: Uint8Array, judge: (state: unknown) => T): T | undefined {
   try {
-    return lattice.decode(record.subarray(DIGEST_BYTES));
+    return judge(lattice.decode(record.subarray(DIGEST_BYTES)));
   } catch (error) {
     if (error instanceof MalformedBytes) return undefined;
     throw error;

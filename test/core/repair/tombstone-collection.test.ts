@@ -2,9 +2,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
+import { changeIdOf } from "../../../src/core/coordinator/update.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import { KNOWN_CHANGE_BYTES } from "../../../src/core/crdt/known-changes.js";
+import type { Row } from "../../../src/core/ports.js";
 import { entriesGoneAfterMs } from "../../../src/core/replica/entry-age.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
-import { clusterOf, DELETE, putOf, rowsOf, write } from "../replica/tombstone-cluster.js";
+import { utf8 } from "../../../src/util/bytes.js";
+import { clusterOf, DELETE, putOf, readOf, rowsOf, write } from "../replica/tombstone-cluster.js";
 
 test("when more rows expire than regular slices could collect, slices come sooner, and the store does not grow", () => {
   const limits = { reapIntervalMs: 1000, scanRowsMax: 16 };
@@ -41,6 +46,27 @@ test("tombstones behind an unreadable row are collected", () => {
   for (let count = 0; count < 40; count++) assert.ok(write(cluster, "n1", `key ${count}`, DELETE, "ALL").ok);
   cluster.run(10_000);
   for (const other of others) assert.equal(rowsOf(cluster, other), 0);
+});
+
+test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends no node", () => {
+  const deleted = () => {
+    const cluster = clusterOf({ seed: "flipped", partitions: 1, bucket: { isAgreed: true } });
+    const request = { bucket: "b", key: utf8("k"), context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 1000 } as const;
+    assert.ok(cluster.write("n1", { ...request, op: putOf("x") }).ok);
+    assert.ok(cluster.write("n1", { ...request, op: DELETE, id: changeIdOf("once", DELETE) }).ok);
+    cluster.run(100);
+    const disk = cluster.disk(cluster.member("n1").ring.ownersOf(0, 0)[0] as string);
+    const [row] = disk.scan(ALL_ROWS.from, ALL_ROWS.to, 1, Number.POSITIVE_INFINITY) as [Row];
+    return { cluster, disk, row };
+  };
+  const recordBytes = deleted().row.value.length;
+  assert.ok(recordBytes > KNOWN_CHANGE_BYTES);
+  for (let byte = 0; byte < recordBytes; byte++) {
+    const { cluster, disk, row } = deleted();
+    disk.flip(row.key, byte * 8 + 7);
+    cluster.run(300);
+    assert.equal(readOf(cluster, "n2", "k", "QUORUM"), undefined, `byte ${byte}`);
+  }
 });
 
 test("by default a node collects more than a hundred rows a second, though each waits for hours", () => {
