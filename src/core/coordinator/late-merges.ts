@@ -2,8 +2,8 @@
  * Late merges: how the decided states of agreed cells reach the rows of their owners.
  *
  * Nobody waits for these merges: a majority has accepted each state, so every read of a majority finds it. So they wait
- * for one another, and then for the next `accept` to the same owner. With that they share a write to the socket and a
- * commit. Of a cell that changes all the time, only the last state is sent.
+ * for one another, and cost each owner one message and one commit for many cells. Of a cell that changes all the time,
+ * only the last state is sent.
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
@@ -12,14 +12,12 @@ import type { Cancel, Clock, NodeId } from "../ports.js";
 import type { Entry, Request } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
 
-/** How long decided states wait for others before they may leave with an `accept`. */
-const GATHER_MS = 5;
-/** How long they wait at most. Reads below a majority lack them meanwhile. */
+/** How long decided states wait for others at most. Reads below a majority lack them meanwhile. */
 const LATE_MS_MAX = 10;
 
 export interface LateMergesParts {
   readonly call: Call;
-  readonly clock: Pick<Clock, "nowMs" | "after">;
+  readonly clock: Pick<Clock, "after">;
   readonly limits: Pick<Limits, "gatherItemsMax" | "gatherBytesMax" | "requestDeadlineMs">;
 }
 
@@ -28,7 +26,6 @@ interface Waiting {
   /** The last decided state of each row. */
   readonly entries: Map<string, Entry>;
   bytes: number;
-  readonly sinceMs: number;
   readonly cancelTimer: Cancel;
 }
 
@@ -44,7 +41,7 @@ export function withLateMerges({ call, clock, limits }: LateMergesParts): Call {
 
   const begin = (to: NodeId): Waiting => {
     const cancelTimer = clock.after(LATE_MS_MAX, () => send(to, waiting));
-    const waiting: Waiting = { entries: new Map(), bytes: 0, sinceMs: clock.nowMs(), cancelTimer };
+    const waiting: Waiting = { entries: new Map(), bytes: 0, cancelTimer };
     byOwner.set(to, waiting);
     return waiting;
   };
@@ -63,14 +60,9 @@ export function withLateMerges({ call, clock, limits }: LateMergesParts): Call {
 
   return (to, request, timeoutMs, onReply) => {
     const asked: Request = request;
-    if (asked.kind === "merge") {
-      for (const entry of asked.entries) add(to, entry);
-      return ignore;
-    }
-    const cancel = call(to, request, timeoutMs, onReply);
-    const waiting = asked.kind === "accept" ? byOwner.get(to) : undefined;
-    if (waiting !== undefined && clock.nowMs() - waiting.sinceMs >= GATHER_MS) send(to, waiting);
-    return cancel;
+    if (asked.kind !== "merge") return call(to, request, timeoutMs, onReply);
+    for (const entry of asked.entries) add(to, entry);
+    return ignore;
   };
 }
 

@@ -38,16 +38,14 @@ test("an idle proposer sends the last state of each cell within 10 ms", () => {
   assert.deepEqual(sent, ["n2 merge a2 b1"]);
 });
 
-test("states that have waited leave once, with the next accept to their owner", () => {
+test("each owner gets its states once, and an accept does not wait for them", () => {
   const { clock, sent, merge, accept } = proposerWith();
   merge("n2", "a", "a1");
   merge("n3", "a", "a1");
   accept("n2");
-  clock.runUntil(5);
-  accept("n2");
-  assert.deepEqual(sent.splice(0), ["n2 accept", "n2 accept", "n2 merge a1"]);
+  assert.deepEqual(sent.splice(0), ["n2 accept"]);
   clock.runUntil(100);
-  assert.deepEqual(sent, ["n3 merge a1"]);
+  assert.deepEqual(sent, ["n2 merge a1", "n3 merge a1"]);
 });
 
 test("a message is bounded in states and in bytes, but carries one state of any size", () => {
