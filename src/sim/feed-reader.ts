@@ -9,6 +9,7 @@ import type { ChangesOutcome, ChangesPage } from "../core/coordinator/feed-api.j
 import { cursorIn } from "../core/coordinator/feed-cursor.js";
 import type { NodeId } from "../core/ports.js";
 import { skewMsMax } from "../core/replica/entry-age.js";
+import { ALL_ROWS } from "../core/replica/rows.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { between, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
 import { type Cell, FeedMirror } from "./checkers/feed-mirror.js";
@@ -83,6 +84,7 @@ export class FeedReader {
   /** The first members that have not heard of the feed yet. Each ends the cursors that were taken before it does. */
   private unaware: readonly NodeId[];
   private lastUnawareMs = 0;
+  /** Whether the cursor was taken before some node heard of the feed, which may end it. */
   private wasTakenEarly = false;
 
   constructor(
@@ -120,6 +122,7 @@ export class FeedReader {
     cluster.clock.after(afterMs, () => {
       this.mirror?.watch();
       this.forgetAwareNodes();
+      this.wasTakenEarly ||= !this.mayExpire && this.areRowsUnjournalled;
       const nodes = cluster.ids.filter(serves);
       if (nodes.length === 0) this.next(RETRY_AFTER_MS);
       else if (this.unlisted.length > 0) this.list(pick(random, nodes));
@@ -129,9 +132,20 @@ export class FeedReader {
 
   private forgetAwareNodes(): void {
     const { cluster } = this.host;
-    const isAware = (node: NodeId) => cluster.runs(node) && cluster.member(node).ring.features.get(this.bucket)?.feed;
     if (this.unaware.length > 0) this.lastUnawareMs = cluster.clock.nowMs();
-    this.unaware = this.unaware.filter((node) => !isAware(node));
+    this.unaware = this.unaware.filter((node) => !this.isAware(node));
+  }
+
+  private isAware(node: NodeId): boolean {
+    const { cluster } = this.host;
+    return cluster.runs(node) && cluster.member(node).ring.features.get(this.bucket)?.feed !== undefined;
+  }
+
+  /** Whether a node stores rows before it has heard of the feed, as a new disk may. It ends the cursors when it does hear. */
+  private get areRowsUnjournalled(): boolean {
+    const { cluster } = this.host;
+    const holdsRows = (node: NodeId) => cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, 1).length > 0;
+    return cluster.ids.some((node) => cluster.runs(node) && !this.isAware(node) && holdsRows(node));
   }
 
   /** Returns the callback for a request. If the node dies or stands still, the reader goes on without its answer. */

@@ -53,3 +53,9 @@ test("a new log is founded when the only voter comes back with a state in which 
 
 test("a feed may deliver an earlier delete of a key whose value has expired and was collected", () =>
   assertPasses(1_232_001_008));
+
+test("a cursor may expire when a new disk has stored a write before it heard of the feed", () =>
+  assertPasses(1_234_000_183));
+
+test("a retried put may give way to a stamp of a killed node, if its key has moved meanwhile", () =>
+  assertPasses(1_234_001_209));
