@@ -130,7 +130,7 @@ class Simulation {
     const { limits } = this.cluster.config;
     const time = { nowMs, clocksOffMs: clocksOffMs(script) };
     const forgets = (atMs: number) => collectsWithinSeconds(shape) && nowMs() - atMs >= limits.carrierAgeMaxMs;
-    this.checker = new Checker(this.owners, forgets, time, () => this.cluster.topology.step);
+    this.checker = new Checker(this.owners, forgets, time);
     const { owners, noted } = this;
     const { violations } = this.checker;
     const models = modelsOf({ ...limits, ...time, owners, violations, noted });

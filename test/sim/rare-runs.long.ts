@@ -57,5 +57,5 @@ test("a feed may deliver an earlier delete of a key whose value has expired and 
 test("a cursor may expire when a new disk has stored a write before it heard of the feed", () =>
   assertPasses(1_234_000_183));
 
-test("a retried put may give way to a stamp of a killed node, if its key has moved meanwhile", () =>
+test("a retried put replaces the earlier value of a killed node, also if its key has moved meanwhile", () =>
   assertPasses(1_234_001_209));

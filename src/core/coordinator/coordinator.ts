@@ -77,6 +77,8 @@ export interface CoordinatorParts {
   readonly hasClockJumpedSince: (timeUs: number) => boolean;
   /** Whether a node is a connected peer that understands `clock-check`. */
   readonly canCheckClock: (node: NodeId) => boolean;
+  /** Whether reads have gone over to the owners of another layout since that time, or this node has started since. */
+  readonly haveOwnersChangedSince: (timeUs: number) => boolean;
   /** Why a bucket cannot be used now: a node that is up does not know it yet. Undefined when all nodes know it. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** Whether a node is connected and understands the messages of core/rpc/agreement-messages.ts. */

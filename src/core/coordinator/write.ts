@@ -234,7 +234,7 @@ class WritePath {
    */
   private findAge(attempt: Attempt, timeUs: number, read: readonly ReplicaCall[], onAge: (age: Age) => void): void {
     const { parts, request, calls } = this;
-    const age = ageOf(parts, request, timeUs);
+    const age = ageOf(parts, request, timeUs, parts.haveOwnersChangedSince(attempt.begunUs));
     if (age !== "newer") return onAge(age);
     const asked = read.filter(
       ({ node, role, state }) => state !== "failed" && role !== "late" && parts.canCheckClock(node),

@@ -8,10 +8,13 @@ import { expiryRefusalFor } from "../coordinator/expire.js";
 import type { MemberAbilities } from "../membership/member-abilities.js";
 import type { Peers } from "../membership/peers.js";
 import type { Clock, NodeId } from "../ports.js";
+import type { Ring } from "../ring/ring.js";
+import { layoutForReads } from "../ring/topology.js";
 
 interface ViewParts {
   readonly self: NodeId;
   readonly clock: Clock;
+  readonly ring: Pick<Ring, "layout" | "onTopology">;
   readonly peers: Pick<Peers, "isAlive" | "can" | "hasHad">;
   readonly memberAbilities: Pick<MemberAbilities, "lacking">;
   readonly breaker: Pick<CircuitBreaker, "isOpen">;
@@ -24,6 +27,7 @@ type ReplicaView = Pick<
   | "isAlive"
   | "isDraining"
   | "canCheckClock"
+  | "haveOwnersChangedSince"
   | "canAgree"
   | "isBeforeAgreement"
   | "canReadReverse"
@@ -31,11 +35,20 @@ type ReplicaView = Pick<
   | "expiryRefusal"
 >;
 
-export function replicaViewOf({ self, clock, peers, memberAbilities, breaker, isAwaitedBy }: ViewParts): ReplicaView {
+const US_PER_MS = 1000;
+
+export function replicaViewOf(parts: ViewParts): ReplicaView {
+  const { self, clock, ring, peers, memberAbilities, breaker, isAwaitedBy } = parts;
+  // This time is by the monotonic clock, so that a wall clock which was wrong at that moment has no lasting effect.
+  let ownersChangedMs = clock.nowMs();
+  ring.onTopology((previous) => {
+    if (layoutForReads(previous).version !== ring.layout.version) ownersChangedMs = clock.nowMs();
+  });
   return {
     isAlive: (node) => peers.isAlive(node) && !breaker.isOpen(node, clock.nowMs()),
     isDraining: (node) => isAwaitedBy(node) && peers.can(node, "stopping"),
     canCheckClock: (node) => node !== self && peers.can(node, "clock-check"),
+    haveOwnersChangedSince: (timeUs) => timeUs < (clock.wallMs() - (clock.nowMs() - ownersChangedMs)) * US_PER_MS,
     canAgree: (node) => peers.can(node, "agreement"),
     isBeforeAgreement: (node) => !peers.hasHad(node, "agreement"),
     canReadReverse: (node) => peers.can(node, "reverse-range"),

@@ -26,8 +26,6 @@ export interface Ticket {
   readonly turn: number;
   /** The true time when the operation began. */
   readonly atMs: number;
-  /** The step of the cluster's topology when the operation began. */
-  readonly step: number;
 }
 
 /** When a value may expire at the earliest, and must have expired at the latest, in true time. */
@@ -87,20 +85,18 @@ export class Checker {
 
   /**
    * `forgets`: whether the tombstone of a delete at that true time may have been collected. Older values must not
-   * come back even then. `time`: the clock for expiry. `stepOf`: the present step of the cluster's topology.
+   * come back even then. `time`: the clock for expiry.
    */
   constructor(
     readonly owners: Owners,
     private readonly forgets: (atMs: number) => boolean = () => false,
     private readonly time: Pick<ModelWorld, "nowMs" | "clocksOffMs"> = UNTIMED,
-    private readonly stepOf: () => number = () => 0,
   ) {}
 
   /** Begins an operation that a node of `datacenter` coordinates. */
   begin(key: number, name: string, level: Level, datacenter?: string): Ticket {
     const parts = this.owners.partsOf(key, level, datacenter);
-    const floor = this.floorOf(key, parts);
-    return { key, name, parts, floor, turn: ++this.turn, atMs: this.time.nowMs(), step: this.stepOf() };
+    return { key, name, parts, floor: this.floorOf(key, parts), turn: ++this.turn, atMs: this.time.nowMs() };
   }
 
   /**
@@ -109,7 +105,7 @@ export class Checker {
    */
   repeated(ticket: Ticket, first: Ticket): Ticket {
     const floor = isBelow(first.floor, ticket.floor) ? first.floor : ticket.floor;
-    return { ...ticket, floor, turn: first.turn, atMs: first.atMs, step: first.step };
+    return { ...ticket, floor, turn: first.turn, atMs: first.atMs };
   }
 
   /** A value is about to be written; from now on reads may return it. */
@@ -166,20 +162,11 @@ export class Checker {
       this.acknowledged.add(id);
       if (!isBelow(lastStampOf(seen), stamp)) this.violate(ticket, "acknowledged below its own context", stamp);
     }
-    const mayGiveWay = stamp.actor === CLIENT && this.mayMistakeFloorForNewer(ticket);
-    if (isBelow(stamp, ticket.floor) && !mayGiveWay) this.violate(ticket, "acknowledged below what was there", stamp);
+    if (isBelow(stamp, ticket.floor)) this.violate(ticket, "acknowledged below what was there", stamp);
     const { answered, written } = this.historyOf(ticket.key);
     if (value !== undefined) answered.set(value, this.turn);
     written.push({ stamp, turn: ticket.turn });
     this.onHeld(ticket, stamp);
-  }
-
-  /**
-   * A known limit (docs/known-problems.md): the stored stamp was ahead of the time when the call began, and the key may
-   * have moved since, to owners that got the stamp too late to notice that.
-   */
-  private mayMistakeFloorForNewer({ floor, atMs, step }: Ticket): boolean {
-    return (floor?.timeUs ?? 0) / 1000 > atMs + CLOCKS_DIFFER_MS && step !== this.stepOf();
   }
 
   /** Records an acknowledged clear of one cell. `asked` is the ticket of its question to the owners, if that must see all. */

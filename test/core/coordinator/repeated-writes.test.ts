@@ -7,7 +7,7 @@ import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-cont
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { planOf, propose } from "../cluster-log/logged-cluster.js";
+import { planOf, propose, settle } from "../cluster-log/logged-cluster.js";
 
 const TIMED = { bucket: "b", key: utf8("ada"), deadlineMs: 2000, level: "QUORUM" } as const;
 const DELETE: Op = { kind: "delete" };
@@ -20,8 +20,8 @@ function clusterOf(seed: string, limits = {}, shape = {}) {
   cluster.run(5000);
   const write = (at: string, op: Op, attempt?: WriteRequest["attempt"]) =>
     cluster.write(at, { ...TIMED, op, context: EMPTY_CONTEXT, attempt });
-  const read = () => {
-    const outcome = cluster.read("n1", { ...TIMED, hedge: DEFAULT_HEDGE, readRepair: true });
+  const read = (at = "n1") => {
+    const outcome = cluster.read(at, { ...TIMED, hedge: DEFAULT_HEDGE, readRepair: true });
     assert.ok(outcome.ok);
     return outcome.view.contents.map(({ value }) => Buffer.from(value).toString()).join();
   };
@@ -103,8 +103,8 @@ const AHEAD_MS = 220;
  * A killed owner goes on with stamps that are ahead of the time, and writes "old". `stranger` owns no replica of the key,
  * so it sees that stamp only when the time has passed it. Then "old" looks like a value from after the next call began.
  */
-function clusterWithStampAhead(seed: string) {
-  const { cluster, write, read, nowUs } = clusterOf(seed, {}, { nodes: 5, replication: 3 });
+function clusterWithStampAhead(seed: string, shape = {}) {
+  const { cluster, write, read, nowUs } = clusterOf(seed, {}, { nodes: 5, replication: 3, ...shape });
   const first = write("n1", put("first"));
   assert.ok(first.ok);
   const owners = first.replicas.map(({ node }) => node);
@@ -119,7 +119,7 @@ function clusterWithStampAhead(seed: string) {
   const aheadMs = (highestTimeUs(old.context) - nowUs()) / 1000;
   assert.ok(aheadMs > AHEAD_MS, `${aheadMs} ms ahead`);
   cluster.run(aheadMs - AHEAD_MS);
-  return { cluster, write, read, owners, stranger, begunUs: nowUs() };
+  return { cluster, write, read, nowUs, owners, stranger, begunUs: nowUs() };
 }
 
 test("a write whose owners answer late is not acknowledged below an earlier one with a stamp that was ahead", () => {
@@ -147,6 +147,26 @@ test("a repeated write replaces an earlier one whose stamp was ahead, which only
   cluster.run(AHEAD_MS + 10);
   assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: AHEAD_MS + 10 }).ok);
   assert.equal(read(), "new");
+});
+
+test("a repeated write replaces an earlier one whose stamp was ahead, when the key has moved during the call", () => {
+  const { cluster, write, read, nowUs, owners, stranger, begunUs } = clusterWithStampAhead("moved", {
+    replication: 1,
+    hasLog: true,
+  });
+  cluster.run(AHEAD_MS + 10);
+  const others = cluster.ids.filter((id) => !owners.includes(id));
+  propose(cluster, stranger, planOf(cluster, stranger, others));
+  settle(cluster);
+  assert.ok(write(stranger, put("new"), { begunUs, repeatedMs: (nowUs() - begunUs) / 1000 }).ok);
+  assert.equal(read(stranger), "new");
+
+  // For later calls the move does not matter any more.
+  const laterUs = nowUs();
+  cluster.run(500);
+  assert.ok(write(stranger, put("newest")).ok);
+  assert.ok(write(stranger, put("repeated"), { begunUs: laterUs, repeatedMs: 500 }).ok);
+  assert.equal(read(stranger), "newest");
 });
 
 test("owners of an earlier release are not asked about their clocks: the stamp alone decides", () => {
