@@ -59,3 +59,6 @@ test("a cursor may expire when a new disk has stored a write before it heard of 
 
 test("a retried put replaces the earlier value of a killed node, also if its key has moved meanwhile", () =>
   assertPasses(1_234_001_209));
+
+test("a feed delivers an old failed write that only the coming owner of its key has got", () =>
+  assertPasses(1_237_000_961));

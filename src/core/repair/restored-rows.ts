@@ -54,7 +54,11 @@ export class RestoredRows {
 
   /** The creation time of a row for a sync, if it was read at `readUs` from a replica that is not ready. */
   createdAtUs(row: Uint8Array, state: Uint8Array, readUs: number): number {
-    const isReadyHere = this.parts.readiness.isReady(...this.placeOf(row));
+    const { readiness } = this.parts;
+    // All rows of a new owner have come during the change of the layout, in which no tombstone is collected. The old
+    // owners must accept them at any age, or a write that only the new ones got would appear without a feed's knowledge.
+    if (readiness.isEmptied && readiness.isNewcomer(...this.placeOf(row))) return readUs;
+    const isReadyHere = readiness.isReady(...this.placeOf(row));
     if (!isReadyHere && this.doOthersDecide(row) === false) return readUs;
     const lattice = this.parts.latticeOf(bucketOfRow(row));
     return writtenAtUs(lattice, lattice.decode(state), readUs);

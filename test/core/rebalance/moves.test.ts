@@ -311,6 +311,18 @@ for (const kind of ["files", "snapshot"] as const) {
   });
 }
 
+test("a failed write that only the new owner got reaches the old one before reads go over, however old it is", () => {
+  const it = new Changing({ nodes: 2, spares: 1, replication: 1 }, []).plan({ members: ["n2"] }).goTo("write-both");
+  const { cluster } = it;
+  cluster.network.partition([["n1"], ["n2"]]);
+  assert.ok(!write(cluster, "n2", "k", putOf("failed")).ok);
+  cluster.run(WAIT_MS);
+  cluster.network.heal();
+  assert.deepEqual([rowsOf(cluster, "n1"), rowsOf(cluster, "n2")], [0, 1]);
+  it.goTo("copy").awaitCopies();
+  assert.equal(readOf(cluster, "n1", "k"), "failed");
+});
+
 test("a hint for a node that has left goes to the present owners", () => {
   const it = new Changing(PATIENT, []);
   const { cluster } = it;
