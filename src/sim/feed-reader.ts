@@ -9,7 +9,6 @@ import type { ChangesOutcome, ChangesPage } from "../core/coordinator/feed-api.j
 import { cursorIn } from "../core/coordinator/feed-cursor.js";
 import type { NodeId } from "../core/ports.js";
 import { skewMsMax } from "../core/replica/entry-age.js";
-import { ALL_ROWS } from "../core/replica/rows.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { between, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
 import { type Cell, FeedMirror } from "./checkers/feed-mirror.js";
@@ -98,6 +97,12 @@ export class FeedReader {
     this.next(0);
   }
 
+  /** A new disk has heard of the feed only now, and has rows already. That may end the cursor. */
+  onRowsBeforeFeed(): void {
+    this.wasTakenEarly = true;
+    this.lastUnawareMs = this.host.cluster.clock.nowMs();
+  }
+
   /** From now on the reader keeps up. */
   calmDown(): void {
     this.isCalm = true;
@@ -122,7 +127,6 @@ export class FeedReader {
     cluster.clock.after(afterMs, () => {
       this.mirror?.watch();
       this.forgetAwareNodes();
-      this.wasTakenEarly ||= !this.mayExpire && this.areRowsUnjournalled;
       const nodes = cluster.ids.filter(serves);
       if (nodes.length === 0) this.next(RETRY_AFTER_MS);
       else if (this.unlisted.length > 0) this.list(pick(random, nodes));
@@ -139,13 +143,6 @@ export class FeedReader {
   private isAware(node: NodeId): boolean {
     const { cluster } = this.host;
     return cluster.runs(node) && cluster.member(node).ring.features.get(this.bucket)?.feed !== undefined;
-  }
-
-  /** Whether a node stores rows before it has heard of the feed, as a new disk may. It ends the cursors when it does hear. */
-  private get areRowsUnjournalled(): boolean {
-    const { cluster } = this.host;
-    const holdsRows = (node: NodeId) => cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, 1).length > 0;
-    return cluster.ids.some((node) => cluster.runs(node) && !this.isAware(node) && holdsRows(node));
   }
 
   /** Returns the callback for a request. If the node dies or stands still, the reader goes on without its answer. */

@@ -8,6 +8,7 @@
 
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import type { NodeId } from "../core/ports.js";
+import { ROWS_BEFORE_FEED } from "../core/replica/journals.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
 import { AGREED_BUCKET, addressOf, BUCKET, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
@@ -280,6 +281,7 @@ class Simulation {
     this.say(`${node} says: ${sentence}`);
     if (isDoubt(sentence) && !this.faults.harmed.has(node))
       this.checker.violations.push(`${node} doubts its store, though nothing has happened to its disk (${sentence})`);
+    if (sentence === ROWS_BEFORE_FEED) for (const reader of this.feedReaders) reader.onRowsBeforeFeed();
     this.ambush?.onLogLine(node);
   }
 

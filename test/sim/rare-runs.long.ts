@@ -62,3 +62,6 @@ test("a retried put replaces the earlier value of a killed node, also if its key
 
 test("a feed delivers an old failed write that only the coming owner of its key has got", () =>
   assertPasses(1_237_000_961));
+
+test("a cursor may expire when a new disk has coordinated a write just before it heard of the feed", () =>
+  assertPasses(1_238_000_136));

@@ -28,6 +28,7 @@ export function openFeeds(
     ...shared,
     storage: world.storage,
     clock: world.clock,
+    log: world.log,
     requiredAbilities,
     latticeOf,
     hasClientStamps: (bucket) => (config.buckets.get(bucket) ?? config.defaults).clientStamps,

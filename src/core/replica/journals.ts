@@ -9,7 +9,7 @@ import { MalformedBytes } from "../../util/bytes.js";
 import { type ClearedRange, ClearMark, containsRange, isMarkState, type SortRange } from "../crdt/clear-mark.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { compareStamps } from "../crdt/stamp.js";
-import type { Clock, Storage, StorageError, Write } from "../ports.js";
+import type { Clock, Log, Storage, StorageError, Write } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
 import type { Deriver, RecordChange } from "./derived.js";
 import type { EntryAges } from "./entry-age.js";
@@ -24,6 +24,7 @@ import { isOnlyTransactionStep } from "./transaction-steps.js";
 interface JournalsParts {
   readonly storage: Storage;
   readonly clock: Pick<Clock, "wallMs">;
+  readonly log: Log;
   readonly ring: Pick<Ring, "self" | "features" | "placements" | "ownedBy">;
   readonly replica: Pick<Replica, "isOwnAndReady" | "pending">;
   readonly readiness: Pick<Readiness, "isReady">;
@@ -43,6 +44,10 @@ interface PendingChange {
   readonly key: Uint8Array;
   readonly end: JournalEnd | undefined;
 }
+
+/** A ready store that hears of a feed raises the horizon too, but that is how every feed begins, and needs no warning. */
+export const ROWS_BEFORE_FEED =
+  "this store is rebuilding and got rows before it heard of a feed, so the cursors of that feed's readers may expire";
 
 export class Journals implements Deriver {
   private byBucket = new Map<string, Journal>();
@@ -101,10 +106,13 @@ export class Journals implements Deriver {
   }
 
   private open(feed: number, bucket: string): Journal {
-    const { storage, clock, horizon, requiredAbilities } = this.parts;
+    const { storage, clock, log, horizon, requiredAbilities } = this.parts;
     const journal = new Journal(storage, feed, bucket, Math.floor(clock.wallMs() * 1000));
     if (journal.isBegun) return journal;
-    if (!this.isBlank) horizon.raise();
+    if (!this.isBlank) {
+      horizon.raise();
+      if (!this.isReadyAnywhere) log.warn(ROWS_BEFORE_FEED, { bucket });
+    }
     // If this commit fails, the next process begins the journal again.
     storage.commit([...requiredAbilities.writesFor("feed"), journal.begin()], () => {});
     return journal;
@@ -112,11 +120,16 @@ export class Journals implements Deriver {
 
   /** Whether the store has yet to get all its rows, so that each of them will have an entry. */
   private get isBlank(): boolean {
-    const { storage, ring, replica, readiness } = this.parts;
+    const { storage, replica } = this.parts;
+    return !this.isReadyAnywhere && replica.pending === 0 && !holdsRows(storage);
+  }
+
+  private get isReadyAnywhere(): boolean {
+    const { ring, readiness } = this.parts;
     for (let placement = 0; placement < ring.placements; placement++) {
-      if (ring.ownedBy(ring.self, placement).some((partition) => readiness.isReady(placement, partition))) return false;
+      if (ring.ownedBy(ring.self, placement).some((partition) => readiness.isReady(placement, partition))) return true;
     }
-    return replica.pending === 0 && !holdsRows(storage);
+    return false;
   }
 
   /**

@@ -8,7 +8,7 @@ import { ALL_JOURNALS } from "../../../src/core/replica/journal.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { AGREED_BUCKET } from "../../../src/sim/cells.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { BUCKET, FeedCluster, Follower, put } from "./feed-cluster.js";
+import { BUCKET, FeedCluster, Follower, isBackground, put } from "./feed-cluster.js";
 
 const kindOf = (outcome: ChangesOutcome | undefined) =>
   outcome !== undefined && "refusal" in outcome ? outcome.refusal.kind : outcome?.ok;
@@ -176,6 +176,22 @@ test("a reader begins when the nodes that are up have heard of the feed, and is 
   assert.ok(reader.mirror.size > 0 && reader.mirror.size < 8, "n2 has journaled its keys, and n3 has not");
   cluster.follow(topology, ["n3"]);
   assert.deepEqual(reader.catchUp(), ["cursor-expired"]);
+});
+
+test("a new disk warns if it has got rows before it heard of the feed, and only then", () => {
+  for (const keys of ["", "a"]) {
+    const cluster = new FeedCluster({ bucket: {} });
+    cluster.loses = isBackground;
+    cluster.crash("n3");
+    cluster.wipe("n3");
+    cluster.start("n3");
+    cluster.run(2000);
+    for (const key of keys) cluster.put(key, "1");
+    cluster.run(100);
+    cluster.follow(altered(cluster.topology, [{ kind: "feed-on", bucket: BUCKET }], 0));
+    const warnings = cluster.logLines.filter((line) => line.includes("n3 this store is rebuilding and got rows"));
+    assert.equal(warnings.length, keys.length);
+  }
 });
 
 test("a journal is trimmed by age and by size, and readers that needed those entries are told", () => {
