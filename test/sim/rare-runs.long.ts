@@ -65,3 +65,6 @@ test("a feed delivers an old failed write that only the coming owner of its key 
 
 test("a cursor may expire when a new disk has coordinated a write just before it heard of the feed", () =>
   assertPasses(1_238_000_136));
+
+test("deletes of two keys may have one stamp, if repeated writes have given their clients the same context", () =>
+  assertPasses(1_239_000_684));

@@ -275,7 +275,9 @@ export class Checker {
     const { values, attempted, expiring } = this.historyOf(ticket.key);
     const known = values.get(id);
     if (value !== GONE || !this.cleared.has(ticket.key)) {
-      if ((this.stamped.get(id) ?? ticket.key) !== ticket.key) this.violate(ticket, "two keys have one stamp", stamp);
+      // A delete of what its client has seen takes its stamp from a context, and two keys may have the same context.
+      const isShared = (this.stamped.get(id) ?? ticket.key) !== ticket.key && !this.isLate(ticket.key, stamp);
+      if (isShared) this.violate(ticket, "two keys have one stamp", stamp);
       this.stamped.set(id, ticket.key);
     }
     if (value !== GONE && (attempted.get(value) ?? 0) < 1)
