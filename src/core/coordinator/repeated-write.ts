@@ -16,7 +16,7 @@
  * A stamp may be ahead of the time, by seconds after its node was killed. Then an earlier write looks like a later one.
  * Only nodes that got the stamp in time can tell, and those are the owners. So they are asked (`clock-check`) before a
  * write is left out. An owner whose own clock has jumped ahead cannot tell by that clock, so it reports the jump.
- * Nor can owners tell that have taken over during the call, because they may have copied the stamp after its time.
+ * An owner that has taken over during the call cannot tell either, because it may have copied the stamp after its time.
  */
 
 import { CLOCKS_DIFFER_MS } from "../crdt/stamp.js";
