@@ -68,3 +68,6 @@ test("a cursor may expire when a new disk has coordinated a write just before it
 
 test("deletes of two keys may have one stamp, if repeated writes have given their clients the same context", () =>
   assertPasses(1_239_000_684));
+
+test("a reader misses no write that is on its way to the disk when the feed is switched on", () =>
+  assertPasses(1_239_001_271));

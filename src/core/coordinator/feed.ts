@@ -50,7 +50,7 @@ interface FeedParts {
 const PATIENCE_SHARE = 0.25;
 /** The share of the deadline that the reads leave, so that a page still has the keys whose reads succeeded. */
 const RESERVE_SHARE = 0.05;
-/** The pause before a node that has not heard of a new feed is asked again. */
+/** The pause before a node that has not begun its journal of a new feed is asked again. */
 const UNHEARD_PAUSE_MS = 20;
 /** How long an empty page is held back if a node was not read, because its reader will ask again at once. */
 const UNREAD_PAUSE_MS = 100;
@@ -199,7 +199,7 @@ class Reader {
     for (const [node, reply] of all.replies) {
       if (reply.status === "gap") return this.expire(`${node} no longer has all entries of its journal since then`);
       if (reply.status === "read") pages.set(node, reply);
-      else missing.set(node, "has not heard of the feed");
+      else missing.set(node, "has not begun its journal of the feed");
     }
     const round = { begunUs, topology: all.topology, nodes: all.nodes, pages };
     if (cursor === undefined) {

@@ -65,7 +65,7 @@ export class JournalAnswers {
   read(request: JournalRead, reply: (reply: JournalReply) => void, mayReadAhead = true): void {
     const { journals, world, hybridClock, horizon, readiness } = this.parts;
     const journal = journals.numbered(request.feed);
-    if (journal === undefined) return reply({ kind: "journal-reply", status: "no-feed" });
+    if (journal === undefined || journal.isBeginning) return reply({ kind: "journal-reply", status: "no-feed" });
     const found =
       request.itemsMax === 0 ? { entries: [], reached: journal.durable.position } : this.next(journal, request);
     if (found === undefined) return reply({ kind: "journal-reply", status: "gap" });

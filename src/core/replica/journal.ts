@@ -68,6 +68,11 @@ export class Journal {
   durable: JournalEnd;
   /** How many entries this process has added. */
   appended = 0;
+  /**
+   * Whether the commit that begins the journal is pending. Earlier commits may be pending with it. They have no entries,
+   * and a reader that began now would not find their rows in its listing either.
+   */
+  isBeginning = false;
   /** Where the entries end, pending commits included. */
   private latest: JournalEnd;
   /** The batch that has the latest entry. */

@@ -113,8 +113,11 @@ export class Journals implements Deriver {
       horizon.raise();
       if (!this.isReadyAnywhere) log.warn(ROWS_BEFORE_FEED, { bucket });
     }
+    journal.isBeginning = true;
     // If this commit fails, the next process begins the journal again.
-    storage.commit([...requiredAbilities.writesFor("feed"), journal.begin()], () => {});
+    storage.commit([...requiredAbilities.writesFor("feed"), journal.begin()], () => {
+      journal.isBeginning = false;
+    });
     return journal;
   }
 

@@ -68,7 +68,7 @@ export const FEED_MESSAGES = {
   "journal-reply": message({ code: 89, lane: "small" }).as(
     variant("status", {
       read: journalPage,
-      /** The node has not heard of this feed yet, or has heard that it is switched off. */
+      /** The node has not begun the journal of this feed yet, or has heard that it is switched off. */
       "no-feed": {},
       /** Entries that the reader needs are missing. */
       gap: {},

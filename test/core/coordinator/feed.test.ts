@@ -2,12 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { altered } from "../../../src/core/cluster-log/alter.js";
+import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import type { ChangesOutcome, ChangesPage } from "../../../src/core/coordinator/feed-api.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { ALL_JOURNALS } from "../../../src/core/replica/journal.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { AGREED_BUCKET } from "../../../src/sim/cells.js";
-import { utf8 } from "../../../src/util/bytes.js";
+import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, FeedCluster, Follower, isBackground, put } from "./feed-cluster.js";
 
 const kindOf = (outcome: ChangesOutcome | undefined) =>
@@ -176,6 +177,35 @@ test("a reader begins when the nodes that are up have heard of the feed, and is 
   assert.ok(reader.mirror.size > 0 && reader.mirror.size < 8, "n2 has journaled its keys, and n3 has not");
   cluster.follow(topology, ["n3"]);
   assert.deepEqual(reader.catchUp(), ["cursor-expired"]);
+});
+
+test("a write that is on its way to the disks when the feed is switched on is listed, or else delivered", () => {
+  const cluster = new FeedCluster({ bucket: {} });
+  // A node sends a write only when it has stored a bound for its timestamps, which this one makes it do.
+  cluster.put("first", "0", "n1", "ALL");
+  for (const node of cluster.ids) cluster.storage(node).commitMs = 200;
+  const address = { bucket: BUCKET, key: utf8("k"), level: "QUORUM", deadlineMs: 2000 } as const;
+  cluster.member("n1").write({ ...address, op: put("1"), context: EMPTY_CONTEXT }, () => {});
+  cluster.run(50);
+  switchFeed(cluster, "feed-on");
+  const reader = new Follower(cluster);
+  const listed = cluster.read("n1", { ...address, hedge: DEFAULT_HEDGE, readRepair: false });
+  assert.ok(listed.ok);
+  cluster.run(2000);
+  reader.catchUp();
+  const [content] = listed.view.contents;
+  assert.equal(reader.mirror.get("k") ?? (content && textOf(content.value)), "1");
+});
+
+test("a feed has readers although the commits that begin its journals have failed", () => {
+  const cluster = new FeedCluster({ bucket: {} });
+  for (const node of cluster.ids) cluster.disk(node).fail(1, "full");
+  switchFeed(cluster, "feed-on");
+  cluster.run(100);
+  const reader = new Follower(cluster);
+  assert.ok(cluster.ids.every((node) => recordsOf(cluster, node) === 0));
+  cluster.put("k", "1", "n1", "ALL");
+  assert.deepEqual(reader.catchUp(), ["k=1"]);
 });
 
 test("a new disk warns if it has got rows before it heard of the feed, and only then", () => {
