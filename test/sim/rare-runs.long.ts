@@ -71,3 +71,6 @@ test("deletes of two keys may have one stamp, if repeated writes have given thei
 
 test("a reader misses no write that is on its way to the disk when the feed is switched on", () =>
   assertPasses(1_239_001_271));
+
+test("an old copy that starts when the faults end soon answers for an index of an agreed bucket", () =>
+  assertPasses(1_240_001_406));

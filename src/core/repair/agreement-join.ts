@@ -98,7 +98,7 @@ export class AgreementJoin {
     this.synced.clear();
     this.ready.clear();
     // At once: a node that has just become an owner is asked to accept from now on.
-    if (!this.isStopped && this.cancelTick !== undefined && !this.parts.acceptorStatus.isAdmitted) this.step();
+    this.stepNow();
   }
 
   /** Tries to get this acceptor admitted, now and whenever a new incarnation needs it. */
@@ -191,6 +191,11 @@ export class AgreementJoin {
     }
   }
 
+  /** Takes the next step without waiting for the next tick. */
+  private stepNow(): void {
+    if (!this.isStopped && this.cancelTick !== undefined && !this.parts.acceptorStatus.isAdmitted) this.step();
+  }
+
   private step(): void {
     const { readiness, acceptorStatus, entryAges, isFirstStore, limits, storage } = this.parts;
     const actor = this.actor();
@@ -238,7 +243,7 @@ export class AgreementJoin {
       this.hasOldRecords = false;
       this.synced.clear();
       this.ready.clear();
-      return this.onAsked();
+      return this.onProgress();
     }
     this.isAsking = true;
     const known = keys.filter((key) => this.isKnownToAcceptors(rowOfAgreementKey(key)));
@@ -292,17 +297,22 @@ export class AgreementJoin {
       if (isAdmitted === undefined) return this.onAsked();
       this.parts.antiEntropy.run({ peer: node, isCheck: false, bucket: undefined, isWhole: true }, (end) => {
         const isSame = incarnations === this.parts.incarnationsWith(node) && floorUs === this.floorUs;
-        if (end === "complete" && isSame && step === this.parts.ring.step) {
-          this.synced.add(node);
-          if (isAdmitted) this.ready.add(node);
-        }
-        this.onAsked();
+        if (end !== "complete" || !isSame || step !== this.parts.ring.step) return this.onAsked();
+        this.synced.add(node);
+        if (isAdmitted) this.ready.add(node);
+        this.onProgress();
       });
     });
   }
 
   private onAsked(): void {
     this.isAsking = false;
+  }
+
+  /** Only a try that has failed waits for the next tick. Otherwise each peer would add a second to the node's outage. */
+  private onProgress(): void {
+    this.onAsked();
+    this.stepNow();
   }
 
   /** Takes over the records of one peer, page by page. `onDone` gets undefined if that failed. */
