@@ -74,3 +74,6 @@ test("a reader misses no write that is on its way to the disk when the feed is s
 
 test("an old copy that starts when the faults end soon answers for an index of an agreed bucket", () =>
   assertPasses(1_240_001_406));
+
+test("a node whose clock is far ahead promises no ballot of the future while the network is slow", () =>
+  assertPasses(1_240_001_976));

@@ -61,7 +61,7 @@ export class ClockJumps {
     if (Math.abs(peerWallMs - (askedWallMs + roundTripMs / 2)) <= clockSkewMsMax) {
       this.confirmedOffsetMs = askedWallMs - askedMs;
     }
-    // The comparison of clocks leaves out slow answers, which are too inexact.
+    // A slow answer is too inexact to show a small jump.
     const isCompared = roundTripMs < pingIntervalMs && askedMs > (this.uncomparedSinceMs ?? 0);
     if (isCompared) this.uncomparedSinceMs = undefined;
   }

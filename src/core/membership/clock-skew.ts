@@ -26,8 +26,6 @@ export class ClockSkew {
   private readonly offsetsMs = new Map<NodeId, number>();
   /** The times of the readings that count, the oldest first. */
   private readonly readings = new Map<NodeId, number>();
-  /** The peers whose clock was read since the start, even if the answer was too slow for an exact offset. */
-  private readonly everRead = new Set<NodeId>();
   /** The recent readings of peers that have left. Clients may still have the clocks of these. */
   private departed: { readonly offsetMs: number; readonly readMs: number }[] = [];
   private refusing: string | undefined;
@@ -83,13 +81,15 @@ export class ClockSkew {
    * A peer has answered with its clock `wallMs`. This node asked `roundTripMs` ago, at `askedWallMs` by its own clock.
    */
   onRead(node: NodeId, wallMs: number, askedWallMs: number, roundTripMs: number, nowMs: number): void {
-    this.everRead.add(node);
-    // The peer's clock is taken as read half a round trip ago. After a slow answer that is too inexact.
-    if (roundTripMs < this.limits.pingIntervalMs) {
-      this.offsetsMs.set(node, wallMs - (askedWallMs + roundTripMs / 2));
-      this.readings.delete(node);
-      this.readings.set(node, nowMs);
-    }
+    // The peer's clock is taken as read half a round trip ago, which may be wrong by that half.
+    const measuredMs = wallMs - (askedWallMs + roundTripMs / 2);
+    // A slow answer is so inexact that it replaces only an offset which it rules out. It must not be left out, or a
+    // slow network would hide a clock that is hours off.
+    const knownMs = this.offsetsMs.get(node) ?? 0;
+    const isSlow = roundTripMs >= this.limits.pingIntervalMs;
+    this.offsetsMs.set(node, isSlow && Math.abs(measuredMs - knownMs) <= roundTripMs / 2 ? knownMs : measuredMs);
+    this.readings.delete(node);
+    this.readings.set(node, nowMs);
     this.judge(nowMs, askedWallMs + roundTripMs);
   }
 
@@ -148,7 +148,7 @@ export class ClockSkew {
 
   private hasCompared(nowMs: number): boolean {
     const alive = this.others.filter(this.host.isAlive);
-    const read = alive.filter((node) => this.everRead.has(node)).length;
+    const read = alive.filter((node) => this.offsetsMs.has(node)).length;
     if (nowMs - this.startedMs < this.limits.startSettleMs) return 2 * read > alive.length;
     return read > 0 || alive.length === 0;
   }

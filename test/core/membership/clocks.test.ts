@@ -54,3 +54,16 @@ test("a node that two wrong clocks have outvoted serves again when it is the las
   assert.deepEqual(cluster.members, ["n1"]);
   assert.equal(put(cluster, "n1", "ONE"), "ok");
 });
+
+test("a wrong clock is found, and accepted when it is set right, although each answer takes longer than a ping interval", () => {
+  const cluster = new SimCluster({ seed: "slow" });
+  const delayMs = 0.6 * cluster.config.limits.pingIntervalMs;
+  cluster.network.weather = { ...cluster.network.weather, delayMsMin: delayMs, delayMsMax: delayMs };
+  cluster.start("n2", 1_800_000);
+  cluster.startAll();
+  cluster.run(10_000);
+  assert.deepEqual([put(cluster, "n1", "ONE"), put(cluster, "n2", "ONE")], ["ok", "clock-skew"]);
+  cluster.nodeClock("n2").jump(-1_800_000);
+  cluster.run(10_000);
+  assert.deepEqual([put(cluster, "n1", "ONE"), put(cluster, "n2", "ONE")], ["ok", "ok"]);
+});
