@@ -77,3 +77,6 @@ test("an old copy that starts when the faults end soon answers for an index of a
 
 test("a node whose clock is far ahead promises no ballot of the future while the network is slow", () =>
   assertPasses(1_240_001_976));
+
+test("an old copy becomes ready although its peers in a distant datacenter keep it busy", () =>
+  assertPasses(1_241_001_249));

@@ -31,6 +31,8 @@ interface Exchange {
   readonly peer: NodeId;
   /** This node leads, until its session ends. Otherwise the peer leads, as long as its requests come. */
   readonly isOurs: boolean;
+  /** This node leads, and goes on if the peer begins an exchange with it too. */
+  readonly hasPrecedence?: boolean;
   untilMs: number;
 }
 
@@ -165,7 +167,7 @@ export class AntiEntropy {
     const { clock, log, meter } = this.parts;
     const startedMs = clock.nowMs();
     this.running = new SyncSession(this.parts, order, {
-      mayExchange: (peer) => this.lead(peer),
+      mayExchange: (peer, isPeerRebuilding) => this.lead(peer, isPeerRebuilding),
       onEnd: (end, report) => {
         this.running = undefined;
         if (this.exchange?.isOurs === true) this.release(this.exchange.peer, end);
@@ -197,13 +199,18 @@ export class AntiEntropy {
   }
 
   /**
-   * Begins an exchange that this node leads, if it may. If two nodes begin with each other at once, the lower id leads.
+   * Begins an exchange that this node leads, if it may. If two nodes begin with each other, the lower id has precedence.
+   *
+   * A ready node has none over a rebuilding one, which becomes ready only by the exchanges that it leads itself. If
+   * neither has precedence, both exchanges go on.
    */
-  private lead(peer: NodeId): boolean {
+  private lead(peer: NodeId, isPeerRebuilding: boolean): boolean {
     const { exchange } = this;
+    const { ring, readiness } = this.parts;
+    const hasPrecedence = ring.self < peer && !(isPeerRebuilding && readiness.rebuilding === 0);
     const isFree = exchange === undefined || this.isOver(exchange);
-    if (!isFree && !(exchange.peer === peer && this.parts.ring.self < peer)) return false;
-    this.exchange = { peer, isOurs: true, untilMs: Number.POSITIVE_INFINITY };
+    if (!isFree && !(exchange.peer === peer && hasPrecedence)) return false;
+    this.exchange = { peer, isOurs: true, hasPrecedence, untilMs: Number.POSITIVE_INFINITY };
     return true;
   }
 
@@ -220,8 +227,8 @@ export class AntiEntropy {
     const { exchange } = this;
     const untilMs = this.parts.clock.nowMs() + leaseMs;
     const isFree = exchange === undefined || this.isOver(exchange);
-    if (!isFree && (exchange.peer !== peer || (exchange.isOurs && this.parts.ring.self < peer))) return false;
-    // This node's own session with that peer, if there is one, ends as busy.
+    if (!isFree && (exchange.peer !== peer || exchange.hasPrecedence === true)) return false;
+    // This node's own session with that peer, if there is one, ends as busy if the peer has precedence.
     this.exchange = { peer, isOurs: false, untilMs };
     return true;
   }

@@ -97,7 +97,7 @@ export interface SessionReport {
 
 export interface SessionHost {
   /** Whether this node may exchange rows with the peer now. If so, it is busy for all others until the session ends. */
-  mayExchange(peer: NodeId): boolean;
+  mayExchange(peer: NodeId, isPeerRebuilding: boolean): boolean;
   onEnd(end: SessionEnd, report: SessionReport): void;
 }
 
@@ -168,7 +168,7 @@ export class SyncSession {
       this.isPeerEmpty = reply.disk?.isEmpty === true;
       diskNews.hear(this.order.peer, reply.disk, reply.horizonUs);
       if (reply.same) return this.complete();
-      if (!this.host.mayExchange(this.order.peer)) return this.end("busy");
+      if (!this.host.mayExchange(this.order.peer, reply.readyPartitions.length > 0)) return this.end("busy");
       for (let placement = this.partitions.byPlacement.length - 1; placement >= 0; placement--) {
         const sum = this.blocks.sumOf(placement, WHOLE_RING) as BlockSum;
         this.stack.push({ placement, block: { ...WHOLE_RING, ...sum } });

@@ -373,3 +373,20 @@ test("a node that wrote alone does not take itself for a restored disk when its 
   }
   for (const id of cluster.ids) assert.equal(cluster.meter(id).sum("murmur_incarnations_total"), 0);
 });
+
+test("an old copy becomes ready although peers with lower ids keep fetching its collected tombstones", () => {
+  const limits = { syncIntervalMs: 300, syncBlockRowsMax: 2, syncBlocksMax: 1 };
+  const cluster = clusterOf({ seed: "precedence", partitions: 4, limits });
+  for (let key = 0; key < 20; key++) assert.ok(write(cluster, "n1", `key ${key}`, DELETE, "ALL").ok);
+  cluster.run(100);
+  cluster.disk("n3").copy();
+  cluster.run(10_000);
+  assert.deepEqual(rowsOfAll(cluster), [0, 0, 0]);
+  cluster.crash("n3");
+  cluster.disk("n3").restore("files");
+  cluster.network.weather = { ...cluster.network.weather, delayMsMin: 40, delayMsMax: 40 };
+  cluster.start("n3");
+  assert.deepEqual(rowsOfAll(cluster), [0, 0, 20]);
+  untilAllReady(cluster);
+  cluster.runUntil(() => rowsOfAll(cluster).every((rows) => rows === 0));
+});
