@@ -80,3 +80,5 @@ test("a node whose clock is far ahead promises no ballot of the future while the
 
 test("an old copy becomes ready although its peers in a distant datacenter keep it busy", () =>
   assertPasses(1_241_001_249));
+
+test("a repeated delete may be answered with the stamp of an expired value", () => assertPasses(1_242_000_005));

@@ -51,6 +51,8 @@ interface KeyHistory {
   /** For each datacenter and number of owners, the highest stamp that so many are known to store. */
   readonly held: ReadonlyMap<string, (Stamp | undefined)[]>;
   readonly values: Map<string, string>;
+  /** For the stamps that are known only from deletes, the true time at which each was first seen. */
+  readonly deletedMs: Map<string, number>;
   /** The values whose clients were answered, with the turn of the answer. */
   readonly answered: Map<string, number>;
   /** The acknowledged writes, with the turn in which each began. */
@@ -78,7 +80,7 @@ export class Checker {
   /** The cells that a clear may have reached. Its one stamp is that of all their tombstones, and outlasts later ones. */
   readonly cleared = new Set<number>();
   private readonly keys = new Map<number, KeyHistory>();
-  /** The key that each stamp belongs to; and the stamps of acknowledged writes. */
+  /** The key that each stamp belongs to; and the stamps of acknowledged puts. */
   private readonly stamped = new Map<string, number>();
   private readonly acknowledged = new Set<string>();
   private turn = 0;
@@ -157,9 +159,11 @@ export class Checker {
     // A repeated write that found a newer one has no stamp of its own, only one right below that.
     if (stamp.actor !== CLIENT) {
       this.onValue(ticket, stamp, id, value ?? GONE);
-      // A repeated delete is answered with the stamp of whichever delete it finds.
-      if (this.acknowledged.has(id) && value !== undefined) this.violate(ticket, "two writes have one stamp", stamp);
-      this.acknowledged.add(id);
+      // A repeated delete is answered with the stamp of whichever delete or expired value it finds.
+      if (value !== undefined) {
+        if (this.acknowledged.has(id)) this.violate(ticket, "two writes have one stamp", stamp);
+        this.acknowledged.add(id);
+      }
       if (!isBelow(lastStampOf(seen), stamp)) this.violate(ticket, "acknowledged below its own context", stamp);
     }
     if (isBelow(stamp, ticket.floor)) this.violate(ticket, "acknowledged below what was there", stamp);
@@ -272,7 +276,13 @@ export class Checker {
   }
 
   private onValue(ticket: Ticket, stamp: Stamp, id: string, value: string): void {
-    const { values, attempted, expiring } = this.historyOf(ticket.key);
+    const { values, deletedMs, attempted, expiring } = this.historyOf(ticket.key);
+    // The stamp that a delete was answered with may turn out to be that of a value which had expired by then.
+    const expiry = expiring.get(value);
+    if (expiry !== undefined && deletedMs.has(id) && expiry.fromMs <= (deletedMs.get(id) as number)) {
+      values.delete(id);
+      deletedMs.delete(id);
+    }
     const known = values.get(id);
     if (value !== GONE || !this.cleared.has(ticket.key)) {
       // A delete of what its client has seen takes its stamp from a context, and two keys may have the same context.
@@ -284,13 +294,15 @@ export class Checker {
       this.violate(ticket, `read what nobody wrote: ${value}`, stamp);
     if (known === undefined) {
       this.onNewStamp(ticket, stamp, value);
-      if (value !== GONE || ticket.name.startsWith("delete")) values.set(id, value);
+      const isDelete = value === GONE && ticket.name.startsWith("delete");
+      if (value !== GONE || isDelete) values.set(id, value);
+      if (isDelete) deletedMs.set(id, this.time.nowMs());
     } else if (known !== value && !(value === GONE && expiring.has(known))) {
       this.violate(ticket, `one stamp has two values: ${known} and ${value}`, stamp);
     } else if (known !== value && this.time.nowMs() < (expiring.get(known) as Expiry).fromMs) {
       this.violate(ticket, `gone before its time: ${known}`, stamp);
     }
-    if (ticket.atMs > (expiring.get(value)?.byMs ?? Number.POSITIVE_INFINITY))
+    if (ticket.atMs > (expiry?.byMs ?? Number.POSITIVE_INFINITY))
       this.violate(ticket, `read after its time: ${value}`, stamp);
   }
 
@@ -319,6 +331,7 @@ export class Checker {
     const sets = { values: new Map(), attempted: new Map<string, number>(), expiring: new Map<string, Expiry>() };
     const history = {
       held,
+      deletedMs: new Map<string, number>(),
       answered: new Map<string, number>(),
       written: [],
       ...sets,
