@@ -20,7 +20,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "reads-do-not-settle",
     defect: "a read answers a state that may not be decided",
-    killedBy: { nodes: 5, seed: 50 },
+    killedBy: { nodes: 5, seed: 113 },
     edits: [{ file: COORDINATOR, find: "if (isDecided)\n", replace: "if (true)\n" }],
   },
   {
@@ -80,7 +80,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "ordinary-writes-beside",
     defect: "some writes are merged into the rows without an agreement",
-    killedBy: { nodes: 5, seed: 3 },
+    killedBy: { nodes: 5, seed: 13 },
     edits: [
       {
         file: PROPOSAL,
@@ -93,7 +93,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "undecided-in-rows",
     defect: "an accepted state is stored in the row, from where syncs move it to others",
-    killedBy: { nodes: 5, seed: 50 },
+    killedBy: { nodes: 5, seed: 113 },
     edits: [
       {
         file: ACCEPTOR,
@@ -106,7 +106,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "pruned-promise-is-forgotten",
     defect: "a record is deleted while its promise still counts",
-    killedBy: { nodes: 5, seed: 1052 },
+    killedBy: { nodes: 5, seed: 1556 },
     edits: [{ file: ACCEPTOR, find: "if (promised.timeUs > this.floorUs)\n", replace: "if (false)\n" }],
   },
   {
@@ -118,7 +118,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "floor-is-not-told",
     defect: "the others do not refuse the ballots that an owner with a new disk may have promised",
-    killedBy: { nodes: 5, seed: 218 },
+    killedBy: { nodes: 5, seed: 711 },
     edits: [{ file: JOIN, find: "acceptor.raiseFloor(floorUs, ", replace: "acceptor.raiseFloor(0, " }],
   },
   {
@@ -142,7 +142,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "kept-promise-answers",
     defect: "a condition is refused from what the proposer remembers of the last change",
-    killedBy: { nodes: 3, seed: 152 },
+    killedBy: { nodes: 3, seed: 284 },
     edits: [{ file: PROPOSAL, find: "this.readWithoutPromise(promised);", replace: "this.finish(answers);" }],
   },
   {
