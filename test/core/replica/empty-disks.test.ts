@@ -95,16 +95,13 @@ function replaceAtOnce(cluster: SimCluster, ...ids: NodeId[]): void {
 }
 
 test("if a majority of a partition's disks was replaced at once, all nodes know it and go on", () => {
-  const cluster = clusterOf(3);
+  // With this seed each node meets the other while that is empty. Otherwise only the first to become ready is named.
+  const cluster = clusterOf(3, { seed: "both named 2" });
   fill(cluster);
   replaceAtOnce(cluster, "n2", "n3");
-  // The second node to become ready is not named if it has found the first one ready.
-  const { nodes } = cluster.member("n1").lostData();
-  assert.match(nodes.join(), /^(n2|n3|n2,n3)$/);
-  const loss = { nodes, partitions: 16, empty: 0 };
+  const loss = { nodes: ["n2", "n3"], partitions: 16, empty: 0 };
   assert.deepEqual(lostAt(cluster), [loss, loss, loss]);
-  const sentence = `writes may be lost: too many disks were empty at the same time (${nodes.join(", ")}); see murmur status`;
-  assert.ok(cluster.logLines.some((line) => line.includes(sentence)));
+  assert.ok(cluster.logLines.some((line) => /writes may be lost: .*\(n2, n3\); see murmur status/.test(line)));
   // The last node that remembers the old stores loses its disk too.
   replaceDisk(cluster, "n1");
   cluster.runUntil(() => isReady(cluster, "n1"));
