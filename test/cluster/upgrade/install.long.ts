@@ -127,6 +127,11 @@ async function assertMergesAgain(node: TestNode): Promise<void> {
   await eventually(async () => (await (await fetch(`${node.url}/v1/buckets/carts/keys/cart`)).text()) === "merged");
 }
 
+async function assertStartsNoThread(node: TestNode): Promise<void> {
+  await eventually(() => node.lastLines.includes("another release of murmurdb was installed"));
+  assert.equal(await statusOf(node, "/v1/buckets/carts/keys/cart"), 300);
+}
+
 async function assertServed(node: TestNode, paths: readonly string[]): Promise<void> {
   for (const path of ["/metrics", "/health/ready", ...paths]) assert.equal(await statusOf(node, path), 200, path);
 }
@@ -151,12 +156,16 @@ for (const release of RELEASES) {
     project.install(packed);
     await assertCheckpoints(node);
     await endMergeThread(node);
-    await assertMergesAgain(node);
+    if (release.hasTransactions) await assertStartsNoThread(node);
+    else await assertMergesAgain(node);
     await assertServed(node, webPaths);
     if (release.hasLog) await assertCreatesBucket(node);
     node.signal("SIGTERM");
     assert.equal(await node.ended(), 0, node.lastLines);
   });
+
+  // Later releases do not use the files of another one.
+  if (release.hasTransactions) continue;
 
   test(
     `a store and a test cluster of ${release.commit} work with the files of the packed package`,
@@ -211,8 +220,7 @@ test("a node of this release needs no file of its package, and starts no thread 
   const manifest = join(project.installed, "package.json");
   writeFileSync(manifest, JSON.stringify({ ...JSON.parse(readFileSync(manifest, "utf8")), version: "99.0.0" }));
   await endMergeThread(node);
-  await eventually(() => node.lastLines.includes("another release of murmurdb was installed"));
-  assert.equal(await statusOf(node, "/v1/buckets/carts/keys/cart"), 300);
+  await assertStartsNoThread(node);
   project.install(packed);
   await assertMergesAgain(node);
   await eventually(async () => (await redis.ask(script)) === 1);

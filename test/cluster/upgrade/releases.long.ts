@@ -77,16 +77,20 @@ async function assertOldOnesNamed({ url }: TestNode, nodes: readonly TestNode[],
 }
 
 /** Creates two keys in one transaction through this node, and reads them. */
-async function transactAt({ url }: TestNode): Promise<unknown[]> {
+async function transactAt({ url }: TestNode, name = "two"): Promise<unknown[]> {
   const db = new MurmurClient({ nodes: [url], onlyGivenNodes: true, timeoutMs: 20_000, limits: { attemptsMax: 2 } });
   const bucket = "pairs";
-  const keys = ["one of two", "two of two"];
+  const keys = [`one of ${name}`, `two of ${name}`];
   try {
     const { ok } = await db.transact({ writes: keys.map((key) => ({ bucket, key, value: 1, ifAbsent: true })) });
     return [ok, ...(await db.transaction((tx) => tx.getMany(bucket, keys))).map(({ value }) => value)];
   } finally {
     await db.close();
   }
+}
+
+async function assertTransactions(nodes: readonly TestNode[], when: string): Promise<void> {
+  for (const node of nodes) assert.deepEqual(await transactAt(node, `${node.id} ${when}`), [true, 1, 1]);
 }
 
 /** Old nodes and upgraded ones both say what is missing. */
@@ -123,7 +127,8 @@ for (const release of RELEASES) {
         for (const program of programs) await program.check();
         await single.round();
         await assertOldOnesNamed(node, nodes, release);
-        if (release.hasAgreement && node.id === "n2") await assertNoTransactions(nodes);
+        if (release.hasTransactions) await assertTransactions(nodes, `after ${node.id}`);
+        else if (release.hasAgreement && node.id === "n2") await assertNoTransactions(nodes);
         await Promise.all(nodes.map(assertAllUnderstood));
       }
       const run = (words: string) => murmur([...words.split(" "), "--node", cluster.urls[2] as string]);

@@ -15,17 +15,20 @@ export interface Release {
   readonly hasAgreement: boolean;
   /** Whether it has the cluster log, the dashboard and stores of format 3. */
   readonly hasLog: boolean;
+  /** Whether it has transactions, feeds and indexes, and starts no thread from the files of another release. */
+  readonly hasTransactions: boolean;
 }
 
 /** Each release gets a line here. */
 export const RELEASES: readonly Release[] = [
-  { commit: "a813caa", hasAgreement: false, hasLog: false },
-  { commit: "08ecef6", hasAgreement: true, hasLog: false },
-  { commit: "c0f2a781", hasAgreement: true, hasLog: true },
+  { commit: "a813caa", hasAgreement: false, hasLog: false, hasTransactions: false },
+  { commit: "08ecef6", hasAgreement: true, hasLog: false, hasTransactions: false },
+  { commit: "c0f2a781", hasAgreement: true, hasLog: true, hasTransactions: false },
+  { commit: "3466d746", hasAgreement: true, hasLog: true, hasTransactions: true },
 ];
 
 /** These folders have files with the same names as those that tests look for. */
-const NAMESAKES = ["cli", "load", "sim", "web"];
+const NAMESAKES = ["cli", "load", "redis", "sim", "web"];
 
 const root = fileURLToPath(new URL("../../../../", import.meta.url));
 
