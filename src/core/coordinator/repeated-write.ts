@@ -13,6 +13,10 @@
  * late one is handled as a repeated one. Its stamp is that of the call's beginning, so that it loses to what the client
  * has written next.
  *
+ * The client's clock is a copy, which is wrong once its source has been set. A node cannot tell a copy that is behind
+ * from a request that comes late. So it leaves a write out only by its own clock, and refuses one about which the two
+ * clocks disagree. The answer has the node's time (server/http/clock-header.ts), with which the client tries again.
+ *
  * A stamp may be ahead of the time, by seconds after its node was killed. Then an earlier write looks like a later one.
  * Only nodes that got the stamp in time can tell, and those are the owners. So they are asked (`clock-check`) before a
  * write is left out. An owner whose own clock has jumped ahead cannot tell by that clock, so it reports the jump.
@@ -53,6 +57,8 @@ interface Clocks {
  */
 const LATE_SHARE = 0.2;
 const US_PER_MS = 1000;
+/** The client has the clock of one node, and the value that of another. Each may differ from this node's clock. */
+const TOLERANCE_US = 2 * CLOCKS_DIFFER_MS * US_PER_MS;
 
 /** Whether another attempt at this write may have been made already. */
 export function mayBeSecond(clocks: Clocks, request: Write): boolean {
@@ -70,18 +76,26 @@ export function wereClocksRight({ hybridClock, clockSpreadMs, hasClockJumpedSinc
   return clockSpreadMs() <= CLOCKS_DIFFER_MS && !hybridClock.wasAheadSince(timeUs) && !hasClockJumpedSince(timeUs);
 }
 
+/** The latest time at which the call can have begun, by this node's clock alone. Call it when the attempt arrives. */
+export function latestBeginningUs({ hybridClock }: Clocks, { repeatedMs = 0 }: Attempt): number {
+  return Math.max(0, Math.floor((hybridClock.nowMs() - repeatedMs) * US_PER_MS));
+}
+
 /**
  * Compares the time of a value with that of this write. `older`: the write must be made. `newer`: it must not.
+ * `unknown`: it must be refused. `latestUs` is that of `latestBeginningUs`.
  *
- * The client has the clock of one node, and the value that of another. Each may differ from this node's clock, so the
- * two may differ by twice as much. Within that time, or while a clock is wrong, the order is not known. Then the write
- * is made, unless it comes so late that its client may have gone on (`unknown`).
+ * Within `TOLERANCE_US`, or while a node's clock is wrong, the order is not known. Then the write is made, unless it comes
+ * so late that its client may have gone on.
  */
-export function ageOf(clocks: Clocks, request: Write, timeUs: number, doOwnersDoubt = false): Age {
-  const { attempt } = request;
-  if (attempt === undefined || timeUs <= attempt.begunUs) return "older";
-  const areRight = !doOwnersDoubt && wereClocksRight(clocks, attempt.begunUs);
-  const isPast = timeUs <= clocks.hybridClock.nowMs() * US_PER_MS;
-  if (areRight && isPast && timeUs > attempt.begunUs + 2 * CLOCKS_DIFFER_MS * US_PER_MS) return "newer";
+export function ageOf(clocks: Clocks, request: Write, latestUs: number, timeUs: number, doOwnersDoubt = false): Age {
+  if (request.attempt === undefined) return "older";
+  const { begunUs } = request.attempt;
+  const areRight = !doOwnersDoubt && wereClocksRight(clocks, Math.min(begunUs, latestUs));
+  if (areRight && timeUs <= clocks.hybridClock.nowMs() * US_PER_MS) {
+    if (timeUs > latestUs + TOLERANCE_US) return "newer";
+    if (timeUs > begunUs + TOLERANCE_US) return "unknown";
+  }
+  if (timeUs <= begunUs) return "older";
   return isLate(clocks, request) ? "unknown" : "older";
 }

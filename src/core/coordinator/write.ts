@@ -45,7 +45,7 @@ import { WriteLosses } from "./lost-updates.js";
 import { type Owner, type Plan, planFor, quorumOf, readLevelBefore, WriteTally } from "./quorum.js";
 import { ReplicaCalls, Restarts } from "./quorum-request.js";
 import { readState } from "./read.js";
-import { type Age, type Attempt, ageOf, mayBeSecond } from "./repeated-write.js";
+import { type Age, type Attempt, ageOf, latestBeginningUs, mayBeSecond } from "./repeated-write.js";
 import { UpdatePath } from "./update.js";
 
 /** Writes one key; `done` is called exactly once. */
@@ -118,6 +118,8 @@ class WritePath {
    * Whether a repeated write has read the owners, so that its stamp is above all that was acknowledged before its call.
    */
   private hasRead = false;
+  /** The latest time at which the client's call can have begun; 0 if the client does not repeat this write. */
+  private readonly latestUs: number;
   /** The time of the highest stamp that superseded this write; 0 if there is none. */
   private supersededByUs = 0;
   /** The client's causal context after this write. */
@@ -136,6 +138,7 @@ class WritePath {
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
     this.tally = new WriteTally(plan.groups, plan.takesHints, plan.otherLayoutGroups);
+    this.latestUs = request.attempt === undefined ? 0 : latestBeginningUs(parts, request.attempt);
     this.losses = new WriteLosses(parts, place.row, request.context, request.op.kind === "put");
     this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
     this.restarts = new Restarts(parts, this.calls, () => this.planAgain());
@@ -233,18 +236,21 @@ class WritePath {
    * agree that clocks were right; see repeated-write.ts.
    */
   private findAge(attempt: Attempt, timeUs: number, read: readonly ReplicaCall[], onAge: (age: Age) => void): void {
-    const { parts, request, calls } = this;
-    const age = ageOf(parts, request, timeUs, parts.haveOwnersChangedSince(attempt.begunUs));
+    const { parts, request, calls, latestUs } = this;
+    const sinceUs = Math.min(attempt.begunUs, latestUs);
+    const age = ageOf(parts, request, latestUs, timeUs, parts.haveOwnersChangedSince(sinceUs));
     if (age !== "newer") return onAge(age);
     const asked = read.filter(
       ({ node, role, state }) => state !== "failed" && role !== "late" && parts.canCheckClock(node),
     );
     const ask = ({ node }: ReplicaCall, onReply: OnReply<"clock-check">) =>
-      calls.send(node, { kind: "clock-check", sinceUs: attempt.begunUs }, onReply);
+      calls.send(node, { kind: "clock-check", sinceUs }, onReply);
     each(asked, ask, (replies) => {
       if (calls.isFinished) return;
       const verdicts = replies.map((reply) => (reply?.kind === "clock-check-reply" ? reply.wereRight : undefined));
-      onAge(verdicts.includes(undefined) ? "unknown" : ageOf(parts, request, timeUs, verdicts.includes(false)));
+      onAge(
+        verdicts.includes(undefined) ? "unknown" : ageOf(parts, request, latestUs, timeUs, verdicts.includes(false)),
+      );
     });
   }
 
@@ -403,7 +409,7 @@ class WritePath {
     const isFinal = this.isStampedAgain || ownStampOf(request) !== undefined || this.update !== undefined;
     if (supersededByUs === 0 || isFinal) return this.answer();
     const isSecond = mayBeSecond(parts, request);
-    const age = isSecond ? ageOf(parts, request, supersededByUs) : "older";
+    const age = isSecond ? ageOf(parts, request, this.latestUs, supersededByUs) : "older";
     if (age === "newer" && this.hasRead) return this.answer();
     // The newer value may be at one owner alone, and hide an earlier write that is above this one at the others.
     if (age !== "older") return this.fail("timeout", TOO_LATE);
@@ -491,7 +497,7 @@ function whyNotCounted(result: MergeResult | undefined, reply: MergeReply | Refu
 }
 
 const NOT_READY = "is rebuilding";
-const TOO_LATE = "this request came late, and the value that is there may be newer: send it again";
+const TOO_LATE = "this request came late or a clock was set, and the value that is there may be newer: send it again";
 /** A repeated write reads first. This share of its time is for the read, and the rest for the write. */
 const READ_SHARE = 0.5;
 

@@ -26,8 +26,6 @@ export class ClockSkew {
   private readonly offsetsMs = new Map<NodeId, number>();
   /** The times of the readings that count, the oldest first. */
   private readonly readings = new Map<NodeId, number>();
-  /** The recent readings of peers that have left. Clients may still have the clocks of these. */
-  private departed: { readonly offsetMs: number; readonly readMs: number }[] = [];
   private refusing: string | undefined;
   /** What to add to this node's clock to correct it, while it refuses. */
   private offMs = 0;
@@ -68,7 +66,6 @@ export class ClockSkew {
   get spreadMs(): number {
     let spreadMs = 0;
     for (const node of this.readings.keys()) spreadMs = Math.max(spreadMs, Math.abs(this.offsetsMs.get(node) ?? 0));
-    for (const { offsetMs } of this.departed) spreadMs = Math.max(spreadMs, Math.abs(offsetMs));
     return spreadMs;
   }
 
@@ -95,8 +92,6 @@ export class ClockSkew {
 
   /** A peer has left the cluster. If its name comes back, that may be another machine with another clock. */
   forget(node: NodeId): void {
-    const readMs = this.readings.get(node);
-    if (readMs !== undefined) this.departed.push({ offsetMs: this.offsetsMs.get(node) ?? 0, readMs });
     this.offsetsMs.delete(node);
     this.readings.delete(node);
   }
@@ -111,10 +106,8 @@ export class ClockSkew {
 
   private compare(nowMs: number, wallMs: number): void {
     this.aheadMs = wallMs - nowMs;
-    const isRecent = (readMs: number) => nowMs - readMs <= READING_INTERVALS * this.limits.pingIntervalMs;
-    this.departed = this.departed.filter(({ readMs }) => isRecent(readMs));
     for (const [node, readMs] of this.readings) {
-      if (isRecent(readMs)) break;
+      if (nowMs - readMs <= READING_INTERVALS * this.limits.pingIntervalMs) break;
       this.readings.delete(node);
     }
     if (this.agreesWithAll() && !this.awaitsComparison()) {

@@ -219,3 +219,49 @@ test("a repeated write replaces an earlier one from a clock that was ahead and h
   assert.ok(write(owner, put("repeated"), { begunUs: laterUs, repeatedMs: 500 }).ok);
   assert.equal(read(), "newest");
 });
+
+/** By how much a client's copy of the cluster's clock is wrong, after the clock that it was taken from was set right. */
+const STALE_MS = [300, 600, 2000, 60_000];
+
+test("no attempt is acknowledged and left out because the clock of its client is behind", () => {
+  const { cluster, write, read, nowUs } = clusterOf("client behind");
+  for (const behindMs of STALE_MS) {
+    for (const repeatedMs of [undefined, 0, 500]) {
+      for (const op of [put("new"), DELETE]) {
+        assert.ok(write("n1", put("old")).ok);
+        const begunUs = nowUs();
+        cluster.run(repeatedMs ?? 0);
+        const outcome = write("n2", op, { begunUs: begunUs - behindMs * 1000, repeatedMs });
+        if (!outcome.ok) {
+          assert.deepEqual([outcome.failure.mayHaveApplied, read()], [false, "old"]);
+          assert.ok(write("n2", op, { begunUs, repeatedMs }).ok);
+        }
+        assert.equal(read(), op === DELETE ? "" : "new", `${behindMs} ms behind, repeated after ${repeatedMs} ms`);
+      }
+    }
+  }
+});
+
+test("a repeated write leaves a newer value although the clock of its client is ahead", () => {
+  const { cluster, write, read, nowUs } = clusterOf("client ahead");
+  for (const aheadMs of STALE_MS) {
+    const begunUs = nowUs() + aheadMs * 1000;
+    assert.ok(write("n1", put("first"), { begunUs, repeatedMs: undefined }).ok);
+    assert.equal(read(), "first");
+    cluster.run(500);
+    assert.ok(write("n2", put("second")).ok);
+    assert.ok(write("n3", put("first"), { begunUs, repeatedMs: 500 }).ok);
+    assert.equal(read(), "second", `${aheadMs} ms ahead`);
+  }
+});
+
+test("a second attempt that is a little late does not replace what its client wrote after the answer to the first", () => {
+  const { cluster, write, read, nowUs } = clusterOf("overtaken");
+  const begunUs = nowUs();
+  cluster.run(500);
+  assert.ok(write("n1", put("one"), { begunUs, repeatedMs: undefined }).ok);
+  assert.ok(write("n1", put("two"), { begunUs: nowUs(), repeatedMs: undefined }).ok);
+  cluster.run(330);
+  write("n3", put("one"), { begunUs, repeatedMs: 500 });
+  assert.equal(read(), "two");
+});
