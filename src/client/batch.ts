@@ -17,6 +17,7 @@ import {
 import type { AnyWrite } from "./batch-checks.js";
 import type { BatchOptions, BatchRead, BatchReadResult, BatchResult, BatchWriteResult } from "./batch-types.js";
 import { askAny, countdown, type JsonAnswer, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
+import { Attempts } from "./cluster-clock.js";
 import { type ErrorFacts, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { jsonOf } from "./json.js";
 import type { CallBounds } from "./operation.js";
@@ -55,13 +56,39 @@ export async function runBatch(shared: ClientParts, options: BatchOptions): Prom
     batch = batchOf(shared, options, kept);
     bounds = { timeoutMs: leftMs(), signal };
   }
+  const attempts = new Attempts(batch.call.clock);
+  attempts.next(shared.world.nowMs(), false);
   const answered = await askAny(shared, batch.call, bounds);
   // Nodes before release 0.2.0 do not say which reads have versions, and those before 0.3.0 not which are counters, sets
   // or maps. The first batch may be faster than the learner.
   if (!knownNodes.isLearned && learner.isLearning && mayLackVersions(answered, options)) {
     await learnNow(shared, { timeoutMs: leftMs(), signal }).catch(() => {});
   }
-  return batch.resultOf(answered);
+  const result = batch.resultOf(answered);
+  return attempts.isMisdated ? resendLate(shared, batch, result, { timeoutMs: leftMs(), signal }) : result;
+}
+
+/** The answer has corrected the client's clock. Writes that seemed late by the old one, and were not made, begin anew. */
+async function resendLate(
+  shared: ClientParts,
+  batch: Batch,
+  result: BatchResult,
+  bounds: CallBounds,
+): Promise<BatchResult> {
+  const writes = [...result.writes];
+  const late = writes.flatMap((each, index) =>
+    !each.ok && each.error.code === "timeout" && !each.error.mayHaveApplied ? index : [],
+  );
+  if (late.length === 0) return result;
+  const part = batch.withOnlyWrites(late);
+  try {
+    const again = part.resultOf(await askAny(shared, part.call, bounds)).writes;
+    for (const [at, index] of late.entries()) writes[index] = again[at] as BatchWriteResult;
+  } catch (error) {
+    if (!(error instanceof MurmurError) || error === bounds.signal?.reason) throw error;
+    for (const index of late) writes[index] = { ok: false, error };
+  }
+  return { ...result, writes };
 }
 
 function needsNoValue(write: AnyWrite): boolean {
@@ -86,6 +113,8 @@ function mayLackVersions({ json }: JsonAnswer, { reads = [] }: BatchOptions): bo
 export interface Batch {
   readonly call: JsonCall & Required<Pick<JsonCall, "body">>;
   resultOf(answered: JsonAnswer): BatchResult;
+  /** The batch of the writes with these indexes, as they were encoded. */
+  withOnlyWrites(indexes: readonly number[]): Pick<Batch, "call" | "resultOf">;
 }
 
 /** Checks and encodes the items. */
@@ -116,22 +145,33 @@ export function batchOf(
     // Contexts are remembered by `key`, so none is that of a binary key.
     return write.key === "" ? { ...item, key: undefined, key64: write[KEY64], context: undefined } : item;
   });
-  // The object stays open for the fields of each attempt.
-  const head = `${jsonOf(settings, "").slice(0, -1)},"writes":${writesJson(items)}`;
   const [first] = addresses;
   const mayBeRepeated = (write: Write) => isIdempotent(write) || isRegister(shared, write);
   const call: Batch["call"] = {
     method: "POST",
     path: () => "/v1/batch",
-    body: (timeoutMs, repeatedMs) =>
-      `${head},"timeoutMs":${timeoutMs}${repeatedMs === undefined ? "" : `,"repeated":"${repeatedMs}ms"`}}`,
+    body: bodyOf(settings, items),
     headers: takesLatest && writes.some(isDelete) ? ["Murmur-Delete", "latest"] : [],
     clock: writes.every(mayBeRepeated) && !writes.every(isIdempotent) ? shared.clock : undefined,
     isWrite: writes.length > 0,
     isIdempotent: writes.every(isIdempotent),
     owners: first === undefined ? [] : shared.knownNodes.ownersOf(first.bucket, first.key),
   };
-  return { call, resultOf: (answered) => resultOf(shared, addresses, options, answered) };
+  const withOnlyWrites: Batch["withOnlyWrites"] = (indexes) => {
+    const chosen = <Each>(all: readonly Each[]) => indexes.map((index) => all[index] as Each);
+    return {
+      call: { ...call, body: bodyOf({ ...settings, reads: [] }, chosen(items)) },
+      resultOf: (answered) => resultOf(shared, chosen(writes), {}, answered),
+    };
+  };
+  return { call, resultOf: (answered) => resultOf(shared, addresses, options, answered), withOnlyWrites };
+}
+
+function bodyOf(settings: object, items: readonly object[]): Batch["call"]["body"] {
+  // The object stays open for the fields of each attempt.
+  const head = `${jsonOf(settings, "").slice(0, -1)},"writes":${writesJson(items)}`;
+  return (timeoutMs, repeatedMs) =>
+    `${head},"timeoutMs":${timeoutMs}${repeatedMs === undefined ? "" : `,"repeated":"${repeatedMs}ms"`}}`;
 }
 
 /** An `op` that is JSON already, and is sent as it is. `murmur import` keeps the digits of numbers that way. */

@@ -3,7 +3,7 @@
  * when it fails. Every call of the client goes through here. It says what to send, and which answers are final.
  */
 import { checkedTimeout, listenForAbort } from "./arguments.js";
-import { Attempts, type ClusterClock } from "./cluster-clock.js";
+import { Attempts, type ClusterClock, clockMsOf } from "./cluster-clock.js";
 import type { Endpoint, InFlightRequest } from "./connection/endpoint.js";
 import type { HttpAnswer, HttpOutcome, HttpRequest } from "./connection/messages.js";
 import { ClosedError, errorOf, type MurmurError, TimeoutError } from "./errors.js";
@@ -204,6 +204,7 @@ class Operation {
     }
     const { call } = this;
     const { endpoint } = flight;
+    if (!this.parts.clock.onRead(clockMsOf(outcome), flight.startedMs)) this.parts.learner.refreshSoon();
     let taken: boolean | AttemptFailure;
     try {
       const isUnknown = this.isUnknown || (call.isWrite && this.underWay.size > 0);
@@ -233,6 +234,8 @@ class Operation {
     if (this.tried.length >= limits.attemptsMax) return this.fail(this.lastError);
     if (failure.limits !== undefined && nodeLimits.isTooLong(this.sentTimeoutMs)) return this.attempt();
     if (retryRule === "never" && !isTooOld) return this.fail(this.lastError);
+    // The clock has just been set by this node, so the fault is mended, and the retry costs no token.
+    if (mayBeForItsDate(failure, outcome) && this.attempts.isMisdated) return this.ask(endpoint);
     if ((retryRule === "free" || isTooOld) && knownNodes.untriedNode(this.owners, this.tried) !== undefined)
       return this.attempt();
     const owner = retryRule === "owners" ? knownNodes.otherOwner(this.owners, this.tried) : undefined;
@@ -300,6 +303,11 @@ class Operation {
     for (const flight of this.underWay) flight.unref();
     this.cancelDeadline = world.afterIdle(Math.max(0, this.deadlineMs - world.nowMs()), () => this.onDeadline());
   }
+}
+
+/** Nodes answer `timeout` to a write that seems late, and `failed` if it seems hours old. */
+function mayBeForItsDate({ code }: AttemptFailure, outcome: HttpOutcome): boolean {
+  return (code === "timeout" || code === "failed") && clockMsOf(outcome) !== undefined;
 }
 
 function nothing(): void {}

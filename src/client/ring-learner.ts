@@ -83,9 +83,10 @@ export class RingLearner {
 
   /** Learns the cluster, and its ring if that has changed. `get` answers the JSON at a path. */
   async learn(get: (path: string) => Promise<unknown>): Promise<ClusterFacts> {
-    const asked = this.clock.times();
+    const askedMs = this.world.nowMs();
     const cluster = checkedCluster(await get("/v1/cluster"));
-    this.isTimed = this.clock.onRead(cluster.clockMs, asked);
+    // A node that refuses requests may do so because its clock is wrong.
+    this.isTimed = !cluster.refusing && this.clock.onRead(cluster.clockMs, askedMs);
     const known = fingerprint(cluster);
     const step = cluster.step ?? 0;
     // A node that has left, or has not joined yet, may know an old ring.

@@ -4,7 +4,8 @@
 import { utf8 } from "../../util/bytes.js";
 import { idempotencyKeyOf } from "../arguments.js";
 import { learnNow, parsedAnswer } from "../cluster-call.js";
-import { promised, UnavailableError } from "../errors.js";
+import { clockMsOf } from "../cluster-clock.js";
+import { MurmurError, promised, UnavailableError } from "../errors.js";
 import { jsonOf } from "../json.js";
 import { begin, type Call, type CallBounds } from "../operation.js";
 import type { ClientParts } from "../shared.js";
@@ -34,9 +35,39 @@ interface Request {
   readonly resultCount: number;
   /** How often the name of the transaction may have been sent so far. */
   attempts: number;
+  readonly beginning?: Beginning | undefined;
+}
+
+/** When a commit began. Nodes refuse one that is too old for its name to be remembered, or that lies in the future. */
+class Beginning {
+  private isFixed = false;
+
+  /** `timeUs` is by the cluster's clock, and `atMs` by the monotonic clock of this machine. */
+  constructor(
+    private timeUs: number,
+    private readonly atMs: number,
+  ) {}
+
+  get header(): string[] {
+    return ["Murmur-Began", String(this.timeUs)];
+  }
+
+  /** An attempt may have committed. A later beginning could outlast the memory of its name, and commit again. */
+  fix(): void {
+    this.isFixed = true;
+  }
+
+  /** A node has refused the commit, and told its time. */
+  correct(clockMs: number | undefined, nowMs: number): void {
+    if (clockMs === undefined || this.isFixed) return;
+    const timeUs = Math.floor((clockMs - (nowMs - this.atMs)) * US_PER_MS);
+    if (Math.abs(timeUs - this.timeUs) > HARMLESS_MS * US_PER_MS) this.timeUs = timeUs;
+  }
 }
 
 const US_PER_MS = 1000;
+/** No commit is refused for a beginning that is wrong by less. */
+const HARMLESS_MS = 200;
 /** A commit goes to no second node within this time: two attempts want the same locks, and make a slow one slower. */
 const ALONE_MS = 2000;
 
@@ -66,10 +97,11 @@ export async function commit(shared: ClientParts, items: SentItems, options: Tra
   const { writes } = items;
   const isWrite = writes.length > 0;
   const name = idempotencyKeyOf(options.idempotencyKey ?? true, shared.world.random) as string;
-  const headers = isWrite ? ["Idempotency-Key", name, ...(await beganHeader(shared, options))] : [];
+  const headers = isWrite ? ["Idempotency-Key", name] : [];
+  const beginning = isWrite ? await beginningNow(shared, options) : undefined;
   // A name that the caller has chosen may have been sent by an earlier call.
   const attempts = typeof options.idempotencyKey === "string" ? 1 : 0;
-  const request = { body: items, headers, isWrite, resultCount: writes.length, attempts };
+  const request = { body: items, headers, isWrite, resultCount: writes.length, attempts, beginning };
   const { results = [], failed } = await withRetries(shared.world, options.signal, () =>
     send(shared, request, options),
   );
@@ -88,26 +120,33 @@ export async function commit(shared: ClientParts, items: SentItems, options: Tra
 }
 
 /** A new client, and one that is far from the nodes, has no reading of the cluster's clock, and asks for one. */
-async function beganHeader(shared: ClientParts, bounds: CallBounds): Promise<string[]> {
+async function beginningNow(shared: ClientParts, bounds: CallBounds): Promise<Beginning | undefined> {
   const knownUs = shared.clock.nowUs();
-  if (knownUs !== undefined) return ["Murmur-Began", String(knownUs)];
+  if (knownUs !== undefined) return new Beginning(knownUs, shared.world.nowMs());
   const { clockMs } = await withRetries(shared.world, bounds.signal, () => learnNow(shared, bounds));
   // Only nodes of release 0.1.0 do not tell their clock, and beside them every transaction is refused.
-  return clockMs === undefined ? [] : ["Murmur-Began", String(Math.floor(clockMs * US_PER_MS))];
+  return clockMs === undefined ? undefined : new Beginning(Math.floor(clockMs * US_PER_MS), shared.world.nowMs());
 }
 
 function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<Answer> {
-  const { body, headers, isWrite, resultCount } = sent;
-  return promised((resolve, onFailed) => {
+  const { body, headers, isWrite, resultCount, beginning } = sent;
+  return promised((resolve, reject) => {
+    const onFailed = (reason: unknown) => {
+      if (reason instanceof MurmurError && reason.mayHaveApplied) beginning?.fix();
+      reject(reason);
+    };
     // The object stays open for the fields of each attempt.
     const head = jsonOf(body, "").slice(0, -1);
     const request: Call["request"] = (timeoutMs) => {
       sent.attempts++;
       const bytes = utf8(`${head},"timeoutMs":${timeoutMs},"firstAttempt":${sent.attempts === 1}}`);
       const ofBody = ["Content-Type", "application/json", "Content-Length", String(bytes.length)];
-      return { method: "POST", path: "/v1/transaction", headers: [...headers, ...ofBody], body: bytes };
+      const all = [...headers, ...(beginning?.header ?? []), ...ofBody];
+      return { method: "POST", path: "/v1/transaction", headers: all, body: bytes };
     };
-    const take: Call["take"] = ({ status, body: bytes }, { url: node }, mayHaveApplied) => {
+    const take: Call["take"] = (answered, { url: node }, mayHaveApplied) => {
+      const { status, body: bytes } = answered;
+      if (!mayHaveApplied) beginning?.correct(clockMsOf(answered), shared.world.nowMs());
       if (status === 404) {
         const detail = `${node} does not know transactions: upgrade all nodes to the release of this client`;
         throw new UnavailableError({ code: "unavailable", detail, status, node, mayHaveApplied });

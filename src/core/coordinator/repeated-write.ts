@@ -15,7 +15,7 @@
  *
  * The client's clock is a copy, which is wrong once its source has been set. A node cannot tell a copy that is behind
  * from a request that comes late. So it leaves a write out only by its own clock, and refuses one about which the two
- * clocks disagree. The answer has the node's time (server/http/clock-header.ts), with which the client tries again.
+ * clocks disagree. The answer has the node's time (`clockForClient`), with which the client tries again.
  *
  * A stamp may be ahead of the time, by seconds after its node was killed. Then an earlier write looks like a later one.
  * Only nodes that got the stamp in time can tell, and those are the owners. So they are asked (`clock-check`) before a
@@ -24,6 +24,7 @@
  */
 
 import { CLOCKS_DIFFER_MS } from "../crdt/stamp.js";
+import type { ClockSkew } from "../membership/clock-skew.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 
 /** One of several attempts to make the same write. */
@@ -67,8 +68,28 @@ export function mayBeSecond(clocks: Clocks, request: Write): boolean {
 
 function isLate({ hybridClock }: Clocks, { attempt, deadlineMs }: Write): boolean {
   if (attempt === undefined) return false;
-  const sentMs = attempt.begunUs / US_PER_MS + (attempt.repeatedMs ?? 0);
+  const sentMs = sentMsOf(attempt);
   return hybridClock.nowMs() - sentMs > LATE_SHARE * deadlineMs;
+}
+
+function sentMsOf({ begunUs, repeatedMs = 0 }: Attempt): number {
+  return begunUs / US_PER_MS + repeatedMs;
+}
+
+/**
+ * This node's time, for the answer to an attempt that by its own word was not sent just now. The attempt may merely have
+ * been slow. Only the client can tell, because it knows how long it has waited.
+ */
+export function clockForClient(
+  hybridClock: Clocks["hybridClock"],
+  skew: Pick<ClockSkew, "stampRefusal" | "agreesWithMost">,
+  attempt: Attempt,
+  hasFailed: boolean,
+): number | undefined {
+  const nowMs = hybridClock.nowMs();
+  if (Math.abs(nowMs - sentMsOf(attempt)) <= CLOCKS_DIFFER_MS || skew.stampRefusal !== undefined) return undefined;
+  // A clock that differs from most others is of use only to get a write through at this node.
+  return hasFailed || skew.agreesWithMost ? nowMs : undefined;
 }
 
 /** Whether, as far as this node knows, every stamp above `timeUs` was made after that time. */

@@ -147,7 +147,9 @@ function withCall(
   const { limits } = moment;
   const kept = keptCalls(cell, moment);
   if (kept.count >= limits.keptIdsMax) return undefined;
-  return kept.with({ ...id, version, untilMs: beganMs + neededMs(limits) + limits.idKeptMs }, limits.keptIdsMax);
+  // A client whose clock is behind must not shorten the time in which it may repeat its call.
+  const untilMs = Math.max(beganMs, Math.floor(moment.nowMs)) + neededMs(limits) + limits.idKeptMs;
+  return kept.with({ ...id, version, untilMs }, limits.keptIdsMax);
 }
 
 /** The names of calls that may still commit by some node's clock, and a few older ones for `idKeptMs` more. */

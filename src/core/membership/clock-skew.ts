@@ -10,6 +10,7 @@
  * that reaches no peer is alone, and serves.
  */
 import type { Limits } from "../config/limits.js";
+import { CLOCKS_DIFFER_MS } from "../crdt/stamp.js";
 import type { Meter, NodeId } from "../ports.js";
 
 /** For how many ping intervals a reading counts. In a small cluster each clock is read in every interval. */
@@ -67,6 +68,12 @@ export class ClockSkew {
     let spreadMs = 0;
     for (const node of this.readings.keys()) spreadMs = Math.max(spreadMs, Math.abs(this.offsetsMs.get(node) ?? 0));
     return spreadMs;
+  }
+
+  /** Whether most clocks, this one included, are as close to this one as right clocks are. */
+  get agreesWithMost(): boolean {
+    const far = [...this.readings.keys()].filter((node) => Math.abs(this.offsetsMs.get(node) ?? 0) > CLOCKS_DIFFER_MS);
+    return 2 * far.length <= this.readings.size;
   }
 
   /** What to add to this node's wall clock while it is too far off; otherwise 0. */

@@ -3,6 +3,7 @@
  *
  * Every callback is called exactly once, perhaps before the call returns.
  */
+
 import type { Features } from "../config/bucket-features.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
 import type { ClearRequest } from "../coordinator/clear.js";
@@ -11,6 +12,7 @@ import type { ChangesOutcome, ChangesRequest } from "../coordinator/feed-api.js"
 import type { FindOutcome, FindRequest } from "../coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
+import type { Attempt } from "../coordinator/repeated-write.js";
 import type {
   ReadTogetherOutcome,
   ReadTogetherRequest,
@@ -103,6 +105,8 @@ export interface NodeApi {
   /** Why values of agreed buckets cannot have a `ttl` yet; undefined when they can. */
   expiryRefusal(): string | undefined;
   describe(): Condition;
+  /** The time to send with the answer to this attempt, if its client's clock may be wrong. */
+  clockForClient(attempt: Attempt, hasFailed: boolean): number | undefined;
   /** Adds a listener for changes of members as this node sees them, its own included. */
   followMembers(listener: MemberListener): void;
 }

@@ -23,7 +23,7 @@ import { type HotKey, keyNameOf } from "../coordinator/hot-keys.js";
 import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js";
 import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
-import { wereClocksRight } from "../coordinator/repeated-write.js";
+import { type Attempt, clockForClient, wereClocksRight } from "../coordinator/repeated-write.js";
 import type { LatencyStatus } from "../coordinator/replica-latency.js";
 import type {
   ReadTogetherOutcome,
@@ -348,6 +348,10 @@ export class Node implements NodeApi {
   /** The first error in the hash trees: a sum that differs from the stored rows. For tests and the simulator. */
   treeFault(): string | undefined {
     return treeFault(this.world.storage, this.ring, this.parts.local.merkle);
+  }
+
+  clockForClient(attempt: Attempt, hasFailed: boolean): number | undefined {
+    return clockForClient(this.parts.incarnation.hybridClock, this.parts.network.peers.skew, attempt, hasFailed);
   }
 
   /** The present state of this node, for its status and health reports. */

@@ -73,6 +73,10 @@ export class Problem {
     return PROBLEMS[this.code].status;
   }
 
+  withHeaders(more: readonly string[]): Problem {
+    return new Problem(this.code, this.detail, [...this.headers, ...more], this.counts, this.limits);
+  }
+
   /** The body: the members of RFC 9457 first, then ours. */
   toJson(): string {
     const { status, title } = PROBLEMS[this.code];

@@ -74,6 +74,16 @@ test("a repeated call counts once, even after more single writes than a key has 
   assert.equal(kindOf(cluster.transact("n1", { writes: all("4") })), "ok");
 });
 
+test("a busy key remembers a call for 30 s, although the clock of its client was behind", () => {
+  const cluster = TransactionCluster.started({ limits: { keptIdsMax: 2 } });
+  const call = { writes: all("1"), id: ID };
+  const first = cluster.transact("n1", { ...call, beganMs: cluster.clock.wallMs() - 28_000 });
+  assert.ok(first.ok);
+  cluster.run(25_000);
+  for (const value of "234") cluster.transact("n2", { writes: all(value) });
+  assert.deepEqual(cluster.transact("n3", { ...call, beganMs: cluster.clock.wallMs() }), first);
+});
+
 test("a first attempt that a proxy sends twice does not fail on its own writes", () => {
   const cluster = TransactionCluster.started();
   const call = { writes: all("1", ABSENT), id: ID, isFirst: true };

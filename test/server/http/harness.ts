@@ -325,6 +325,10 @@ export class FakeStore implements NodeApi, ReportSource {
     return { rows: this.states.size, rebuilding: 0, refusing: undefined, latestSaneMs: NOW_MS + 10_000 };
   }
 
+  clockForClient() {
+    return undefined;
+  }
+
   owners(bucket: string, key: Uint8Array): OwnersStatus {
     return { token: `${bucket}:${Buffer.from(key).toString("hex")}`, partition: 3, owners: [] };
   }

@@ -5,6 +5,7 @@
  * With `"partial": false`, one failure fails the whole batch, and the answer is the problem with the highest status.
  * Each item counts as a request under way.
  */
+
 import type { IncomingHttpHeaders } from "node:http";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
@@ -20,6 +21,7 @@ import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
 import { editJson, type Fields } from "../../../core/crdt/map-fields.js";
 import { BATCH_PATH, isBatch } from "../address.js";
+import { clockHeader } from "../clock-header.js";
 import { attemptOf, contextText, idKeyOf } from "../headers.js";
 import { changedValue, isPostKind, JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
@@ -95,8 +97,9 @@ function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: 
     record(edge, batch, outcome, startedMs);
     const failures = [...outcome.reads, ...outcome.writes].map((each) => (each.ok ? undefined : each.failure));
     const problem = batch.partial ? undefined : worstProblem(failures, outcome.writes);
-    if (problem !== undefined) return sendProblem(edge, response, problem);
     const { reads, writes } = batch.request;
+    const clock = clockHeader(edge, writes.find(({ attempt }) => attempt)?.attempt, failures.some(Boolean));
+    if (problem !== undefined) return sendProblem(edge, response, problem.withHeaders(clock));
     const results = outcome.reads.map((each, index) =>
       JSON.stringify(readResult(edge, each, reads[index] as ReadRequest, batch.hasDetails)),
     );
@@ -105,7 +108,8 @@ function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: 
       results.push(written.textOf(each, writes[index] as WriteRequest));
     }
     const missing = failures.flatMap((failure, index) => (failure?.kind === "timeout" ? index : []));
-    sendText(edge, response, 200, JSON_TYPE, `{"results":[${results.join(",")}],"missing":${JSON.stringify(missing)}}`);
+    const text = `{"results":[${results.join(",")}],"missing":${JSON.stringify(missing)}}`;
+    sendText(edge, response, 200, JSON_TYPE, text, clock);
   }
 }
 

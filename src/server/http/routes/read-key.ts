@@ -100,11 +100,17 @@ export function read(call: HttpCall): Problem | undefined {
  * Answers with the problem of a failure. If a write's condition has failed, `owner` names its key, so that the answer
  * has the ETag of the present value.
  */
-export function sendFailure(edge: Edge, response: HttpResponse, failure: Failure, owner?: ContextKey): void {
+export function sendFailure(
+  edge: Edge,
+  response: HttpResponse,
+  failure: Failure,
+  owner?: ContextKey,
+  more: readonly string[] = [],
+): void {
   const { context, replicas } = failure;
   const headers = owner && context ? keyHeaders(owner, context, replicas, "", true).list : [];
   if (headers.length === 0) addTiming(headers, replicas);
-  sendProblem(edge, response, problemOf(failure, headers));
+  sendProblem(edge, response, problemOf(failure, [...headers, ...more]));
 }
 
 export function resultOf(outcome: ReadOutcome): string {

@@ -4,12 +4,14 @@
  * The answer is 200 with a result for each write or read, or 412 with the items whose conditions did not hold. As in a
  * batch, each item counts as a request under way, and needs a role for its bucket.
  */
+
 import type { IncomingHttpHeaders } from "node:http";
 import type { Failure } from "../../../core/coordinator/coordinator.js";
 import type { FailedItem, TransactionKey } from "../../../core/coordinator/transaction-api.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { splitTarget, TRANSACTION_PATH } from "../address.js";
+import { clockHeader } from "../clock-header.js";
 import { attemptOf, contextText, idKeyOf } from "../headers.js";
 import { JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
@@ -137,11 +139,12 @@ function sendValues(
 function sendFailure(
   edge: Edge,
   response: HttpResponse,
-  { id, isFirst, writes }: ParsedTransaction,
+  { id, isFirst, writes, beganMs }: ParsedTransaction,
   failure: Failure,
   items: readonly FailedItem[],
 ): void {
-  const problem = problemOf(failure, []);
+  const attempt = beganMs === undefined ? undefined : { begunUs: beganMs * US_PER_MS, repeatedMs: undefined };
+  const problem = problemOf(failure, clockHeader(edge, attempt, true));
   if (problem.status !== 412) return sendProblem(edge, response, problem);
   const failed = items.map(({ list, index, detail }) => ({ list, index, detail }));
   const remembered = id !== undefined && !isFirst && writes.length > 0;

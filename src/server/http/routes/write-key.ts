@@ -1,6 +1,7 @@
 /**
  * PUT, POST and DELETE of a key.
  */
+
 import type { IncomingHttpHeaders } from "node:http";
 import { performance } from "node:perf_hooks";
 import type { WriteRequest } from "../../../core/coordinator/coordinator.js";
@@ -8,6 +9,7 @@ import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Op } from "../../../core/crdt/operation.js";
 import type { Address } from "../address.js";
+import { clockHeader } from "../clock-header.js";
 import {
   attemptOf,
   clientContextOf,
@@ -151,16 +153,25 @@ function write(
   edge.node.write(request, (outcome) => {
     edge.leave(bodyBytes);
     edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
-    if (!outcome.ok) return sendFailure(edge, response, outcome.failure, owner);
+    const clock = clockHeader(edge, attempt, !outcome.ok);
+    if (!outcome.ok) return sendFailure(edge, response, outcome.failure, owner, clock);
     edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
     if (isPostKind(op.kind) && !isMinimal) answerChanged(edge, response, owner, op.kind, outcome);
-    else answerStored(edge, response, owner, outcome);
+    else answerStored(edge, response, owner, outcome, clock);
   });
 }
 
-function answerStored(edge: Edge, response: HttpResponse, owner: ContextKey, outcome: AcknowledgedWrite): void {
+function answerStored(
+  edge: Edge,
+  response: HttpResponse,
+  owner: ContextKey,
+  outcome: AcknowledgedWrite,
+  more: readonly string[],
+): void {
   const { isAgreed } = edge.bucket(owner.bucket);
-  sendTogether(edge, response, 204, keyHeaders(owner, outcome.context, outcome.replicas, "", isAgreed).list);
+  const { list } = keyHeaders(owner, outcome.context, outcome.replicas, "", isAgreed);
+  list.push(...more);
+  sendTogether(edge, response, 204, list);
 }
 
 /** Answers a POST with the new value. Its ETag is not that of a GET, which answers the value without the context. */

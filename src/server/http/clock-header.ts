@@ -1,0 +1,13 @@
+/**
+ * The header `Murmur-Clock`, which corrects a client's copy of the cluster's clock (client/cluster-clock.ts).
+ */
+import type { Attempt } from "../../core/coordinator/repeated-write.js";
+import type { Edge } from "./server/edge.js";
+
+const NO_HEADER: readonly string[] = [];
+
+/** The header for the answer to this attempt, as a name and a value. Most answers need none. */
+export function clockHeader(edge: Edge, attempt: Attempt | undefined, hasFailed: boolean): readonly string[] {
+  const clockMs = attempt && edge.node.clockForClient(attempt, hasFailed);
+  return clockMs === undefined ? NO_HEADER : ["Murmur-Clock", String(Math.floor(clockMs))];
+}
