@@ -19,6 +19,7 @@ import type { ClientOperation, Model } from "./checkers/model.js";
 import type { Owners } from "./checkers/owners.js";
 import type { Checker, Ticket } from "./checkers/registers.js";
 import { type PageAsked, type RowChecker, requestOf } from "./checkers/row-checker.js";
+import { ClientClocks } from "./client-clocks.js";
 import type { Change, Clearing, Operation, RangeReading, UpdatedType } from "./script/script.js";
 import type { SimCluster } from "./sim-cluster.js";
 import { type Outcome, okText } from "./trace.js";
@@ -80,12 +81,14 @@ export class Workload {
   private readonly seen = new Map<string, Stamp>();
   private readonly keptIds: KeptIds;
   /** The first attempt at each write of a register that may still be repeated, by the name of the write. */
-  private readonly firstAttempts = new Map<string, { readonly ticket: Ticket; readonly begunUs: number }>();
+  private readonly firstAttempts = new Map<string, { readonly ticket: Ticket; readonly begunMs: number }>();
+  private readonly clocks: ClientClocks;
   private operations = 0;
   /** The number of operations that wait for their next try. */
   private retrying = 0;
 
   constructor(private readonly host: WorkloadHost) {
+    this.clocks = new ClientClocks(host.cluster);
     this.keptIds = new KeptIds(host.cluster.config.limits);
   }
 
@@ -141,11 +144,11 @@ export class Workload {
   private write(operation: Operation, name: string, node: NodeId, tryNumber: number): void {
     const { cluster, checker } = this.host;
     const own = this.begin(operation, name, node);
-    const nowUs = Math.floor(cluster.clock.wallMs() * 1000);
-    const first = this.firstAttempts.get(name) ?? { ticket: own, begunUs: nowUs };
+    const nowMs = cluster.clock.wallMs();
+    const first = this.firstAttempts.get(name) ?? { ticket: own, begunMs: nowMs };
     const ticket = checker.repeated(own, first.ticket);
     this.firstAttempts.set(name, first);
-    const attempt = { begunUs: first.begunUs, repeatedMs: tryNumber > 0 ? (nowUs - first.begunUs) / 1000 : undefined };
+    const attempt = this.clocks.attemptOf(operation.client, node, first.begunMs, tryNumber > 0);
     const value = operation.kind === "delete" ? undefined : `value ${name}`;
     const op = this.opOf(operation, value);
     if (op.kind === "put") checker.onAttempt(operation.key, `${value}`, op.expiresAtMs);
@@ -155,20 +158,21 @@ export class Workload {
     // Half of the clients delete only what they have read, the others whatever is there.
     const takesLatest = op.kind !== "delete" || seen === undefined || operation.client % 2 === 0;
     const isLasting = value !== undefined && operation.ttlMs === undefined;
-    const nowMs = cluster.clock.wallMs();
     const vanishing = isLasting ? undefined : checker.onVanish(operation.key, nowMs, takesLatest ? undefined : seen);
     const request = { ...addressOf(operation.key), op, context, takesLatest, attempt, level, deadlineMs };
     const done = this.expect(operation, ticket.name, node, tryNumber);
     const onPut =
       op.kind === "put" && tryNumber === 0 ? this.host.clears.beginPut(operation.key, ticket.name, node) : undefined;
-    cluster.member(node).write(request, (outcome) => {
+    const member = cluster.member(node);
+    member.write(request, (outcome) => {
+      this.clocks.onAnswer(operation.client, member.clockForClient(attempt, !outcome.ok));
       if (outcome.ok) {
         onPut?.(lastStampOf(outcome.context));
         if (takesLatest) checker.onWritten(ticket, value, outcome.context, context);
         else checker.onTaken(ticket, outcome.context, context);
         this.see(operation, outcome.context);
         if (vanishing !== undefined) vanishing.stamp = lastStampOf(outcome.context);
-        if (tryNumber > 0 && op.kind === "put") this.deliverLate(operation, request);
+        if (tryNumber > 0 && op.kind === "put") this.deliverLate(operation, request, first.begunMs);
       } else if (!outcome.failure.mayHaveApplied) checker.onRefused(operation.key, value, vanishing);
       done(outcome);
     });
@@ -178,10 +182,10 @@ export class Workload {
    * Sends the first attempt again, as if it had been delayed in the network until long after its client was answered.
    * It must not replace later writes.
    */
-  private deliverLate(operation: Operation, request: WriteRequest): void {
+  private deliverLate(operation: Operation, request: WriteRequest, begunMs: number): void {
     const { cluster, checker } = this.host;
     const begunUs = request.attempt?.begunUs ?? 0;
-    if (cluster.clock.wallMs() - begunUs / 1000 < Math.max(LATE_MS_MIN, LATE_SHARE * request.deadlineMs)) return;
+    if (cluster.clock.wallMs() - begunMs < Math.max(LATE_MS_MIN, LATE_SHARE * request.deadlineMs)) return;
     this.retrying++;
     cluster.clock.after(LATE_AFTER_MS, () => {
       this.retrying--;
