@@ -10,7 +10,7 @@ import type { Random } from "../util/seeded-random.js";
 import { parseDurationMs, TIMER_MS_MAX } from "../util/text.js";
 import type { BatchLevels, BatchOptions } from "./batch-types.js";
 import { badRequest } from "./errors.js";
-import type { Abort, Consistency, DeleteOptions, LevelOptions, MurmurClientOptions } from "./options.js";
+import type { Abort, Consistency, DeleteOptions, LevelOptions, MurmurClientOptions, PutOptions } from "./options.js";
 
 const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
 const KEY_BYTES_MAX = 1024;
@@ -67,6 +67,11 @@ export function hedgeOf(hedge: string | undefined): string | undefined {
 /** Whether a write has the version of a key without a value. Only agreed buckets have versions, and take it for a condition. */
 export function hasNoVersion(options: Versioned): boolean {
   return options.version === undefined && "version" in options && options.ifVersion === undefined;
+}
+
+/** Whether a write of an agreed bucket is made only if its key has no value, so that a repetition changes nothing. */
+export function isCreation(options: Versioned & Pick<PutOptions, "ifAbsent">): boolean {
+  return options.ifAbsent === true || hasNoVersion(options);
 }
 
 type Versioned = Pick<DeleteOptions, "version" | "ifVersion">;

@@ -11,6 +11,7 @@ import {
   hedgeOf,
   idempotencyKeyOf,
   idempotencyOptionOf,
+  isCreation,
   levelsOf,
   versionOf,
 } from "./arguments.js";
@@ -19,6 +20,7 @@ import type { BatchOptions, BatchRead, BatchReadResult, BatchResult, BatchWriteR
 import { askAny, countdown, type JsonAnswer, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
 import { Attempts } from "./cluster-clock.js";
 import { type ErrorFacts, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { coveringKeys, FunctionScope } from "./function-scope.js";
 import { jsonOf } from "./json.js";
 import type { CallBounds } from "./operation.js";
 import type { BatchFailed } from "./options.js";
@@ -44,7 +46,19 @@ export interface BinaryKey {
 
 type Write = AnyWrite & BatchRead & BinaryKey;
 
-export async function runBatch(shared: ClientParts, options: BatchOptions): Promise<BatchResult> {
+export function runBatch(shared: ClientParts, options: BatchOptions): Promise<BatchResult> {
+  return FunctionScope.noteWrite(shared, sendBatch(shared, options), (result) =>
+    coveringKeys(
+      (options.writes ?? []).filter((write: Write, index) => !isCreation(write) && !isRefused(result?.writes[index])),
+    ),
+  );
+}
+
+function isRefused(result: BatchWriteResult | undefined): boolean {
+  return result?.ok === false && !result.error.mayHaveApplied;
+}
+
+async function sendBatch(shared: ClientParts, options: BatchOptions): Promise<BatchResult> {
   const { knownNodes, learner } = shared;
   const { signal, writes = [] } = options;
   const leftMs = countdown(shared, options.timeoutMs);

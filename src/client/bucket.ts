@@ -10,6 +10,8 @@ import {
   hedgeOf,
   idempotencyKeyOf,
   idempotencyOptionOf,
+  isCreation,
+  type Levels,
   levelOf,
   NO_LEVELS,
   versionOf,
@@ -24,6 +26,7 @@ import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
 import { changesOf } from "./feed/changes.js";
 import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
 import { watchKey } from "./feed/watch.js";
+import { type Covers, coveringKeys, FunctionScope } from "./function-scope.js";
 import type { Index } from "./index-types.js";
 import { ClientIndex } from "./indexes.js";
 import {
@@ -75,6 +78,7 @@ import type {
 } from "./options.js";
 import { backoffMs } from "./retry.js";
 import type { ClientParts } from "./shared.js";
+import { spoiledRead } from "./transactions/slips.js";
 import {
   changeOf,
   checkedAmount,
@@ -148,7 +152,7 @@ export class ClientBucket implements Bucket {
     checkOptions("compareAndSet", options, { concerns: needsVersion ? CONCERNS.compareAndSet : CONCERNS.create });
     const written = await this.putIfVersion(key, value, withIdempotencyKey(options));
     if (written !== undefined) return { ok: true, version: written.context, fence: written.fence };
-    const present = await this.get<Value>(key, readingOf(options));
+    const present = await this.get<Value>(key, readingOf(options, this.shared.levels));
     return { ok: false, version: present.version, value: present.value };
   }
 
@@ -158,21 +162,34 @@ export class ClientBucket implements Bucket {
     options: UpdateOptions = NO_OPTIONS,
   ): Promise<Value | undefined> {
     checkOptions("update", options);
-    const { limits, world } = this.shared;
+    const { levels, limits, world } = this.shared;
     const { signal } = options;
+    const address = { bucket: this.name, key, sort: options.sort };
     for (let tries = 1; ; tries++) {
-      const read = await withRetries(world, signal, () => this.get<Value>(key, readingOf(options)));
-      const next = await change(read.value);
-      if (next === undefined) return undefined;
-      const { bytes, contentType } =
-        options.contentType === undefined ? encodeSuccessor(next, read) : encodeValue(next, options.contentType);
-      // All tries of this write have the same idempotency key.
-      const idempotencyKey = idempotencyKeyOf(withIdempotencyKey<CreateOptions>(options).idempotencyKey, world.random);
-      const writing = { ...options, contentType, idempotencyKey, ...conditionOf(read.version) };
-      const written = withRetries(world, signal, () => this.putValue(key, bytes, writing));
-      if ((await ifMet(written, read.version !== undefined)) !== undefined) return next;
+      const read = await withRetries(world, signal, () => this.get<Value>(key, readingOf(options, levels)));
+      const scope = new FunctionScope(this.shared);
+      try {
+        scope.noteRead(address);
+        const next = await scope.run(async () => change(read.value));
+        if (next === undefined) return undefined;
+        const { bytes, contentType } =
+          options.contentType === undefined ? encodeSuccessor(next, read) : encodeValue(next, options.contentType);
+        // All tries of this write have the same idempotency key.
+        const idempotencyKey = idempotencyKeyOf(
+          withIdempotencyKey<CreateOptions>(options).idempotencyKey,
+          world.random,
+        );
+        const writing = { ...options, contentType, idempotencyKey, ...conditionOf(read.version) };
+        const written = withRetries(world, signal, () => this.putValue(key, bytes, writing));
+        // Unlike `create`, an update that has created its key changes it again when it is repeated.
+        const noted = FunctionScope.noteWrite(this.shared, written, () => coveringKeys([address]));
+        if ((await ifMet(noted, read.version !== undefined)) !== undefined) return next;
+        if (scope.spoiled !== undefined) throw spoiledRead("update", scope.spoiled);
+      } finally {
+        scope.close();
+      }
       // Others are changing the key too: a random wait lets one after the other do it.
-      await pause(world, backoffMs(tries, limits, world.random), signal);
+      await FunctionScope.noteRequest(pause(world, backoffMs(tries, limits, world.random), signal));
     }
   }
 
@@ -215,7 +232,7 @@ export class ClientBucket implements Bucket {
   }
 
   private putValue(key: string, value: unknown, options: PutOptions): Promise<Written> {
-    return promised((resolve, reject) => {
+    const written = promised<Written>((resolve, reject) => {
       const { bytes, contentType } = encodeValue(value, options.contentType);
       const headers = ["Content-Type", contentType, "Content-Length", String(bytes.length)];
       const query = this.queryOf("w", options) + ttlOf(options.ttl);
@@ -226,14 +243,16 @@ export class ClientBucket implements Bucket {
       };
       this.write("PUT", key, query, headers, bytes, options, reject, onAnswer);
     });
+    return FunctionScope.noteWrite(this.shared, written, () => coveringWrite(this.name, key, options));
   }
 
   delete(key: string, options: DeleteOptions = NO_OPTIONS): Promise<WriteResult> {
-    return promised((resolve, reject) => {
+    const deleted = promised<WriteResult>((resolve, reject) => {
       checkOptions("delete", options);
       const onAnswer = (answer: HttpAnswer) => resolve({ context: contextOf(answer) });
       this.write("DELETE", key, this.queryOf("w", options), [], undefined, options, reject, onAnswer);
     });
+    return FunctionScope.noteWrite(this.shared, deleted, () => coveringWrite(this.name, key, options));
   }
 
   add(key: string, by: number, options: ChangeOptions = NO_OPTIONS): Promise<ChangeResult<number>> {
@@ -471,6 +490,13 @@ export class ClientBucket implements Bucket {
 
 const IF_ABSENT = ["If-None-Match", "*"];
 
+/** What a put or delete would change again if it were repeated. */
+function coveringWrite(bucket: string, key: string, options: PutOptions): Covers {
+  // Options that are no object are reported by the write.
+  const given: PutOptions = Object(options);
+  return coveringKeys(isCreation(given) ? [] : [{ bucket, key, sort: given.sort }]);
+}
+
 /** The options of a write that needs this version, in whatever bucket. */
 function conditionOf(version: string | undefined): PutOptions {
   return { version, ifAbsent: version === undefined };
@@ -501,10 +527,17 @@ function withIdempotencyKey<Options extends CreateOptions>(options: Options): Op
   return { ...options, idempotencyKey: options?.idempotencyKey ?? true };
 }
 
-/** The options of the read that belongs to such a write. */
-function readingOf(options: UpdateOptions): GetOptions {
-  const { consistency, r, timeoutMs, signal, sort, hedge, readRepair, mend } = options as GetOptions;
-  return { consistency, r, timeoutMs, signal, sort, hedge, readRepair, mend };
+/** The levels that may be less than a majority of all replicas. */
+const MAY_BE_STALE = /^(ONE|TWO|THREE|LOCAL_ONE|LOCAL_QUORUM|[1-9]\d*)$/i;
+
+/**
+ * The options of the read that belongs to such a write. It is linearizable, because no condition tests it if the caller
+ * decides not to write.
+ */
+function readingOf(options: UpdateOptions, defaults: Levels): GetOptions {
+  const { timeoutMs, signal, sort, hedge, readRepair, mend } = options as GetOptions;
+  const level = levelOf("r", options, defaults) ?? "QUORUM";
+  return { r: MAY_BE_STALE.test(String(level)) ? "QUORUM" : level, timeoutMs, signal, sort, hedge, readRepair, mend };
 }
 
 /**

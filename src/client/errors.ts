@@ -1,6 +1,7 @@
 /**
  * The errors of the client. Each says in `mayHaveApplied` whether its write may have been applied.
  */
+import { FunctionScope } from "./function-scope.js";
 
 /** The fields of an error. Most of them come from the problem+json of a node. */
 export interface ErrorFacts {
@@ -147,7 +148,7 @@ export function badRequest(detail: string): BadRequestError {
 }
 
 /**
- * A promise whose errors name the function that called the client.
+ * The promise of a request. Its errors name the function that called the client.
  *
  * An error is created when an answer arrives, so its stack has only frames of the client. But if an async function
  * awaits this promise, V8 knows that function. So the stack is captured again here. Only errors cost this time.
@@ -156,7 +157,7 @@ export async function promised<Result>(
   begin: (resolve: (result: Result) => void, reject: (reason: unknown) => void) => void,
 ): Promise<Result> {
   try {
-    return await new Promise(begin);
+    return await FunctionScope.noteRequest(new Promise<Result>(begin));
   } catch (error) {
     if (error instanceof MurmurError) nameCaller(error, promised);
     throw error;

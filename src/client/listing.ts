@@ -2,10 +2,12 @@
  * Lists: the keys of a bucket, and the cells of a key in a row bucket, page by page.
  */
 
+import { compareBytes, utf8 } from "../util/bytes.js";
 import { partitionPath } from "../util/network.js";
 import { checkKey, checkText, levelOf } from "./arguments.js";
 import { askAny, countdown, learnNow } from "./cluster-call.js";
 import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { type Covers, FunctionScope } from "./function-scope.js";
 import { checkOptions, warnOnce } from "./option-checks.js";
 import type {
   Abort,
@@ -19,7 +21,7 @@ import type {
   RangeOptions,
 } from "./options.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, contentsOf, innerValue, plainOf } from "./values.js";
+import { type Base64Value, contentsOf, plainOf } from "./values.js";
 import { pause } from "./waiting.js";
 
 export async function listKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<KeyPage> {
@@ -84,6 +86,8 @@ type CellAnswer = Base64Value & {
   readonly sort: string;
   readonly context: string;
   readonly siblings?: readonly Base64Value[];
+  /** The fencing token of a cell in an agreed bucket. */
+  readonly fence?: number;
 };
 
 export async function rangeOf<Value>(
@@ -103,13 +107,16 @@ export async function rangeOf<Value>(
   for (const { sort, context } of cells) contexts.onSeen({ bucket, key, sort }, context);
   const several = options.single === true ? cells.find(({ siblings }) => siblings.length > 1) : undefined;
   if (several !== undefined) throw new SiblingsError(several.siblings, several.context, from.url);
-  // Nodes before release 0.3.0 do not say the type of the cells. The first range may be faster than the learner.
-  const mayLackType = answer.type === undefined && innerValue(cells[0]?.value) !== undefined;
+  // Nodes before release 0.3.0 do not say the type of the cells, and those before 0.4.0 not that they are agreed. The
+  // first range may be faster than the learner.
+  const hasFences = answer.cells[0]?.fence !== undefined;
+  const mayLackType = cells.length > 0 && answer.type === undefined && !hasFences;
   if (mayLackType && !knownNodes.isLearned && learner.isLearning) {
     await learnNow(shared, { timeoutMs: leftMs(), signal: options.signal }).catch(() => {});
   }
   const type = answer.type ?? knownNodes.typeOf(bucket);
-  for (const cell of cells) Object.assign(cell, plainOf(type, cell.value));
+  const isAgreed = hasFences || type === "agreed";
+  for (const cell of cells) Object.assign(cell, isAgreed ? { version: cell.context } : plainOf(type, cell.value));
   return { cells, next: answer.next ?? undefined };
 }
 
@@ -202,17 +209,42 @@ export async function clearCells(
 
 const BOUNDS = ["from", "to", "prefix"] as const;
 
-/** Refuses a selection that has all cells by mistake, such as by a variable without a value. */
+/** Refuses a selection that has too many cells by mistake, such as by a variable without a value. */
 function checkRemoval(call: "deleteCells" | "deleteAllCells" | "clearCells", options: CellSelection): void {
   checkOptions(call, options);
-  const unset = BOUNDS.find((bound) => bound in options);
-  const isAll = options.from === undefined && options.to === undefined && (options.prefix ?? "") === "";
-  if (unset === undefined || !isAll) return;
+  const isUnset = (bound: (typeof BOUNDS)[number]) =>
+    bound === "prefix" ? (options.prefix ?? "") === "" : options[bound] === undefined;
+  const isAll = BOUNDS.every(isUnset);
+  // A loop over pages passes the `next` of the last one as `from`, and has none at first.
+  const mayBeUnset = call === "deleteCells" && !isAll ? "from" : undefined;
+  const unset = BOUNDS.find((bound) => bound in options && bound !== mayBeUnset && isUnset(bound));
+  if (unset === undefined) return;
   const what = options[unset] === "" ? "empty" : String(options[unset]);
-  throw badRequest(`${call}: ${unset} is ${what}, and all cells would be deleted: leave it out if you mean that`);
+  const cells = isAll ? "all cells" : "all cells within the other bounds";
+  throw badRequest(`${call}: ${unset} is ${what}, and ${cells} would be deleted: leave it out if you mean that`);
 }
 
-async function deletePage(
+function deletePage(
+  shared: ClientParts,
+  bucket: string,
+  key: string,
+  options: DeleteCellsOptions,
+): Promise<DeletedCells> {
+  const { from, to, prefix } = options;
+  return FunctionScope.noteWrite(shared, askToDelete(shared, bucket, key, options), (page) =>
+    page?.deleted === 0 ? () => false : coveringCells(bucket, key, { from, to: page?.next ?? to, prefix }),
+  );
+}
+
+function coveringCells(bucket: string, key: string, { from = "", to, prefix = "" }: CellSelection): Covers {
+  return ({ sort, ...row }) => {
+    if (row.bucket !== bucket || row.key !== key || !sort?.startsWith(prefix)) return false;
+    const isBefore = (bound: string) => compareBytes(utf8(sort), utf8(bound)) < 0;
+    return !isBefore(from) && (to === undefined || isBefore(to));
+  };
+}
+
+async function askToDelete(
   shared: ClientParts,
   bucket: string,
   key: string,

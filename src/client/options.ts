@@ -120,6 +120,7 @@ export interface Bucket {
    *
    *     await visits.update<number>('ada', (count = 0) => count + 1)
    *
+   * The read is linearizable, whatever level reads have by default. `change` must not write the key itself.
    * Returns what `change` has returned. It needs a bucket with `writes: agreed`.
    */
   update<Value = unknown>(
@@ -562,7 +563,7 @@ export interface Plain {
 }
 
 /** One cell of a key in a bucket of type `row`. */
-export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | "version" | "replicas">, Plain {
+export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | "replicas">, Plain {
   /** The sort key of the cell. */
   readonly sort: string;
 }

@@ -332,3 +332,22 @@ test("a new client takes a lock at its first try if the cluster's clock says tha
     assert.equal(await tried.catch(({ code }) => code), outcome, `${ageMs}`);
   }
 });
+
+test("update and a refused compareAndSet read from a majority, whatever level they are given", async () => {
+  for (const r of ["ONE", "local_quorum", 2, undefined, "ALL"]) {
+    const before = cluster.asked.length;
+    await db.bucket("jobs", { r }).update("daily", () => undefined);
+    await db.bucket("jobs").update("daily", () => undefined, { consistency: r });
+    await db.bucket("jobs", { r }).compareAndSet("daily", 1, { version: "v9" });
+    const levels = cluster.asked.slice(before).flatMap(({ query }) => query.get("r") ?? []);
+    assert.deepEqual(levels, Array(3).fill(r === "ALL" ? r : "QUORUM"));
+  }
+});
+
+test("cells have their version in a client's first range, also from a node that sends no fencing tokens", async () => {
+  cluster.buckets = [{ bucket: "jobs", type: "row", cells: "register", writes: "agreed", replication: 3 }];
+  const cells = [{ sort: "1", value: "MQ==", contentType: "text/plain", context: "v1" }];
+  cluster.node("n1").instead = (_, response) => reply(response, 200, { cells, next: null });
+  assert.equal((await db.bucket("jobs").range("queue")).cells[0]?.version, "v1");
+  assert.equal((await db.bucket("plain").range("queue")).cells[0]?.version, undefined);
+});

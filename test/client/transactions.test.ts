@@ -12,16 +12,18 @@ const bucket = "accounts";
 describe("transactions on a node", () => {
   let node: OneNode;
   let db: MurmurClient;
+  let rival: MurmurClient;
   before(async () => {
     node = await startOneNode("buckets: { accounts: { writes: agreed }, lines: { type: row, writes: agreed } }");
     db = node.db;
+    rival = new MurmurClient({ nodes: [node.url], timeoutMs: LONG_MS });
   });
-  after(() => node.stop());
+  after(() => rival.close().then(() => node.stop()));
 
   const valuesOf = (...keys: string[]) =>
     Promise.all(keys.map(async (key) => (await db.bucket(bucket).get(key)).value));
   const setAll = (value: number, ...keys: string[]) =>
-    db.transact({ writes: keys.map((key) => ({ bucket, key, value })) });
+    rival.transact({ writes: keys.map((key) => ({ bucket, key, value })) });
 
   async function post(body: object, headers = {}): Promise<{ detail: string; results: object[] }> {
     const sent = {

@@ -3,13 +3,15 @@
  * that it has read become the conditions of one request. If one of them has changed, the function runs again.
  */
 import { badRequest, MurmurError } from "../errors.js";
+import { coveringKeys, FunctionScope } from "../function-scope.js";
 import type { CallBounds } from "../operation.js";
 import { backoffMs } from "../retry.js";
 import type { ClientParts } from "../shared.js";
 import { siblingOf } from "../values.js";
-import { pause } from "../waiting.js";
+import { atMost, pause } from "../waiting.js";
 import { checkedKey, checkFields, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
 import { commit, readTogether, type Stored } from "./requests.js";
+import { forgottenAwait, guardedRead, spoiledRead } from "./slips.js";
 import type {
   Transaction,
   TransactionDeleteOptions,
@@ -20,8 +22,19 @@ import type {
 } from "./types.js";
 
 const RUNS_MAX = 100;
+/** How long a commit waits for requests that the function has left under way. They may belong to a loop that never ends. */
+const STRAY_REQUESTS_MS_MAX = 1000;
 
 export async function runTransaction<Result>(
+  shared: ClientParts,
+  work: (tx: Transaction) => Result | Promise<Result>,
+  options: TransactionOptions,
+): Promise<Result> {
+  // For the function of another transaction, this one is under way between its requests too.
+  return await FunctionScope.noteRequest(runUntilCommitted(shared, work, options));
+}
+
+async function runUntilCommitted<Result>(
   shared: ClientParts,
   work: (tx: Transaction) => Result | Promise<Result>,
   options: TransactionOptions,
@@ -36,16 +49,12 @@ export async function runTransaction<Result>(
   let expected: readonly TransactionKey[] = [];
   for (let runs = 1; ; runs++) {
     const run = new Run(shared, { timeoutMs, signal });
-    // With one moment's values of the keys of the last run, a function that only reads cannot lose to writers again.
-    await run.fetch(expected);
-    const [outcome] = await Promise.allSettled([(async () => work(run))()]);
     // If the outcome of the commit is unknown, this throws, and the function does not run again.
-    if (await run.finish(outcome.status === "fulfilled")) {
-      if (outcome.status === "rejected") throw outcome.reason;
-      return outcome.value;
-    }
+    const outcome = await run.perform(work, expected);
+    if (outcome?.status === "rejected") throw outcome.reason;
+    if (outcome !== undefined) return outcome.value;
     if (runs >= runsMax) {
-      const detail = `what the transaction had read was changed in each of its ${runs} runs (runsMax), so it has written nothing`;
+      const detail = `what the transaction had read was changed in each of its ${runs} runs (runsMax), so it is not committed`;
       throw new MurmurError({ code: "conflict", detail });
     }
     expected = run.keysRead();
@@ -63,22 +72,60 @@ interface Fetched {
 /** One run of the function. Its maps are keyed by `nameOf`. */
 class Run implements Transaction {
   private readonly fetched = new Map<string, Fetched>();
+  /** The keys that the function has asked for. */
+  private readonly asked = new Set<string>();
   /** Those of the fetched keys that the function has seen. */
   private readonly seen = new Map<string, Fetched>();
   private readonly writes = new Map<string, SentWrite>();
   private moments = 0;
   private readsUnderWay = 0;
   private isOver = false;
+  private isUsedLate = false;
+  private readonly scope: FunctionScope;
 
   constructor(
     private readonly shared: ClientParts,
     private readonly bounds: CallBounds,
-  ) {}
+  ) {
+    // The function must see its own write outside the transaction, also of a key that was fetched before it began.
+    this.scope = new FunctionScope(shared, (covers) => {
+      for (const [name, { address }] of this.fetched) {
+        if (!this.asked.has(name) && covers(address)) this.fetched.delete(name);
+      }
+    });
+  }
 
-  async get<Value>(
+  /** Runs the function and commits. Undefined: it must run again. `expected` has the keys that its last run has read. */
+  async perform<Result>(
+    work: (tx: Transaction) => Result | Promise<Result>,
+    expected: readonly TransactionKey[],
+  ): Promise<PromiseSettledResult<Result> | undefined> {
+    try {
+      // With one moment's values of these keys, a function that only reads cannot lose to writers again.
+      await this.fetch(expected);
+      const [outcome] = await Promise.allSettled([this.scope.run(async () => work(this))]);
+      this.isOver = true;
+      const hasReturned = outcome.status === "fulfilled";
+      if (hasReturned) await this.checkAwaited();
+      const isFinished = await this.finish(hasReturned);
+      if (hasReturned && this.isUsedLate) throw forgottenAwait(isFinished && this.writes.size > 0);
+      if (isFinished) return outcome;
+      const { spoiled } = this.scope;
+      if (spoiled !== undefined) throw spoiledRead("transaction", spoiled, hasReturned ? undefined : outcome.reason);
+      return undefined;
+    } finally {
+      this.scope.close();
+    }
+  }
+
+  get<Value>(bucket: string, key: string, options: Pick<TransactionKey, "sort"> = {}): Promise<TransactionRead<Value>> {
+    return guardedRead(this.readOne<Value>(bucket, key, options));
+  }
+
+  private async readOne<Value>(
     bucket: string,
     key: string,
-    options: Pick<TransactionKey, "sort"> = {},
+    options: Pick<TransactionKey, "sort">,
   ): Promise<TransactionRead<Value>> {
     checkFields("the options of tx.get", options, ["sort"]);
     const [read] = await this.read<Value>([checkedKey({ bucket, key, sort: options.sort }, "tx.get")]);
@@ -100,17 +147,19 @@ class Run implements Transaction {
   }
 
   put(bucket: string, key: string, value: unknown, options: TransactionPutOptions = {}): void {
+    this.checkOpen();
     checkFields("the options of tx.put", options, ["sort", "contentType", "ttl", "fence"]);
     this.write(encodeWrite({ ...options, bucket, key, value }, "tx.put"));
   }
 
   delete(bucket: string, key: string, options: TransactionDeleteOptions = {}): void {
+    this.checkOpen();
     checkFields("the options of tx.delete", options, ["sort", "fence"]);
     this.write(encodeWrite({ ...options, bucket, key, delete: true }, "tx.delete"));
   }
 
   /** Reads those of the keys that this run has not read yet. Of two concurrent reads of a key, the first answer counts. */
-  async fetch(addresses: readonly TransactionKey[]): Promise<void> {
+  private async fetch(addresses: readonly TransactionKey[]): Promise<void> {
     const byName = new Map(addresses.map((address) => [nameOf(address), address]));
     const missing = [...byName].filter(([name]) => !this.fetched.has(name));
     if (missing.length === 0) return;
@@ -130,31 +179,55 @@ class Run implements Transaction {
   }
 
   /**
+   * Throws if the function has left work behind that uses the transaction. Such work shows itself within one turn of the
+   * event loop, or after the client's request for which it waits.
+   */
+  private async checkAwaited(): Promise<void> {
+    const { world } = this.shared;
+    const { requests } = this.scope;
+    const untilMs = world.nowMs() + STRAY_REQUESTS_MS_MAX;
+    if (this.readsUnderWay > 0) throw forgottenAwait(false);
+    for (;;) {
+      await new Promise<void>((resolve) => world.soon(resolve));
+      if (this.isUsedLate) throw forgottenAwait(false);
+      const leftMs = untilMs - world.nowMs();
+      if (requests.size === 0 || leftMs <= 0 || this.bounds.signal?.aborted) return;
+      await atMost(world, leftMs, Promise.race(requests));
+    }
+  }
+
+  /**
    * Commits the writes if the function has returned. Otherwise, or without writes, makes sure that the function has seen
    * the values of one moment: its error or result may come from values that never existed together. False: it must run again.
    */
-  async finish(hasReturned: boolean): Promise<boolean> {
-    this.isOver = true;
-    if (hasReturned && this.readsUnderWay > 0) {
-      throw badRequest(
-        "the function of a transaction has returned during a read, so nothing is written; await each tx.get",
-      );
-    }
+  private async finish(hasReturned: boolean): Promise<boolean> {
     const written = hasReturned ? this.writes : new Map<string, SentWrite>();
     const moments = new Set([...this.seen.values()].map(({ moment }) => moment));
     if (written.size === 0 && moments.size <= 1) return true;
     const conditions = new Map([...this.seen].map(([name, fetched]) => [name, checkOf(fetched)]));
     const writes = [...written].map(([name, write]) => ({ ...write, ...conditions.get(name) }));
     const checks = [...conditions].flatMap(([name, check]) => (written.has(name) ? [] : check));
-    return (await commit(this.shared, { writes, checks }, this.bounds)).ok;
+    const committed = commit(this.shared, { writes, checks }, this.bounds);
+    // This transaction may itself run in the function of another.
+    return (
+      await FunctionScope.noteWrite(this.shared, committed, (result) =>
+        coveringKeys(result?.ok === false ? [] : writes),
+      )
+    ).ok;
   }
 
   private async read<Value>(addresses: readonly TransactionKey[]): Promise<TransactionRead<Value>[]> {
     this.checkOpen();
     const ownWrites = addresses.map((address) => this.writes.get(nameOf(address)));
+    const unwritten = addresses.filter((_, index) => ownWrites[index] === undefined);
+    for (const address of unwritten) {
+      const name = nameOf(address);
+      if (!this.asked.has(name)) this.scope.noteRead(address);
+      this.asked.add(name);
+    }
     this.readsUnderWay++;
     try {
-      await this.fetch(addresses.filter((_, index) => ownWrites[index] === undefined));
+      await this.fetch(unwritten);
     } finally {
       this.readsUnderWay--;
     }
@@ -169,13 +242,16 @@ class Run implements Transaction {
 
   /** The last write of a key counts, but the fence of an earlier one still guards it. */
   private write(write: SentWrite): void {
-    this.checkOpen();
     const name = nameOf(write);
     this.writes.set(name, { ...write, fence: write.fence ?? this.writes.get(name)?.fence });
   }
 
   private checkOpen(): void {
-    if (this.isOver) throw badRequest("this transaction has ended; use tx only until its function returns");
+    if (!this.isOver) return;
+    this.isUsedLate = true;
+    throw badRequest(
+      "this transaction has ended; use tx only until its function returns, and await each helper that takes it",
+    );
   }
 }
 

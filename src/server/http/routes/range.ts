@@ -6,6 +6,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { readLevelBefore } from "../../../core/coordinator/quorum.js";
 import type { LivingCell, RangeOutcome } from "../../../core/coordinator/range.js";
+import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import { asBuffer, compareBytes } from "../../../util/bytes.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import { type Address, partitionAddress, splitTarget } from "../address.js";
@@ -156,8 +157,9 @@ function beginRange(call: HttpCall): Problem | undefined {
     const headers: string[] = [];
     addTiming(headers, outcome.replicas);
     for (const { view } of outcome.cells) edge.siblingWarnings.check(address.bucket, address.key, view);
-    const type = wrappedType(edge.bucket(address.bucket));
-    const cells = outcome.cells.map((cell) => cellOf(address, cell));
+    const settings = edge.bucket(address.bucket);
+    const type = wrappedType(settings);
+    const cells = outcome.cells.map((cell) => cellOf(address, cell, settings.isAgreed === true));
     const body = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
     sendText(edge, response, 200, JSON_TYPE, JSON.stringify(body), headers);
   });
@@ -177,7 +179,7 @@ function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
 const NO_BODY = "a delete of cells has no body; choose the cells with the parameters from and to";
 
 /** A cell as JSON, with all its siblings if it has several. */
-function cellOf({ bucket, key }: Address, { sort, view }: LivingCell): unknown {
+function cellOf({ bucket, key }: Address, { sort, view }: LivingCell, isAgreed: boolean): unknown {
   const contents = view.contents.map(siblingOf);
   const single = contents.length === 1 ? contents[0] : undefined;
   return {
@@ -186,5 +188,6 @@ function cellOf({ bucket, key }: Address, { sort, view }: LivingCell): unknown {
     value: single?.value,
     siblings: single === undefined ? contents : undefined,
     context: contextText({ bucket, key, sort }, view.context),
+    fence: isAgreed ? highestTimeUs(view.context) : undefined,
   };
 }
