@@ -6,6 +6,7 @@ import { idempotencyKeyOf } from "../arguments.js";
 import { learnNow, parsedAnswer } from "../cluster-call.js";
 import { clockMsOf } from "../cluster-clock.js";
 import { MurmurError, promised, UnavailableError } from "../errors.js";
+import { coveringKeys, FunctionScope } from "../function-scope.js";
 import { jsonOf } from "../json.js";
 import { begin, type Call, type CallBounds } from "../operation.js";
 import type { ClientParts } from "../shared.js";
@@ -89,7 +90,10 @@ export async function transact(
   options: TransactOptions,
 ): Promise<TransactResult> {
   checkFields("the options of transact", options, ["timeoutMs", "signal", "idempotencyKey"]);
-  return await commit(shared, encodeItems(items), options);
+  const sent = encodeItems(items);
+  return await FunctionScope.noteWrite(shared, commit(shared, sent, options), (result) =>
+    coveringKeys(result?.ok === false ? [] : sent.writes.filter(({ ifAbsent }) => ifAbsent !== true)),
+  );
 }
 
 /** All attempts have the same name and the same beginning, so the transaction counts once, and each learns its outcome. */
