@@ -5,9 +5,10 @@
 
 import { setMaxListeners } from "node:events";
 import { utf8 } from "../util/bytes.js";
+import { bareVersion } from "../util/etag.js";
 import { isLoopback } from "../util/network.js";
 import type { Random } from "../util/seeded-random.js";
-import { parseDurationMs, TIMER_MS_MAX } from "../util/text.js";
+import { durationText, parseDurationMs, TIMER_MS_MAX, wholeMs } from "../util/text.js";
 import type { BatchLevels, BatchOptions } from "./batch-types.js";
 import { badRequest } from "./errors.js";
 import type { Abort, Consistency, DeleteOptions, LevelOptions, MurmurClientOptions, PutOptions } from "./options.js";
@@ -56,12 +57,27 @@ export function checkedTimer(name: string, delayMs: number): number {
 const HEDGE_MS_MAX = 24 * 3_600_000;
 
 /**
- * The option `hedge` for a node, without delays that no timer can wait. Nodes before release 0.2.0 end at such a delay,
- * and the retries would end one after the other.
+ * The option `hedge` as nodes of every release spell it, and without delays that no timer can wait. Nodes before release
+ * 0.2.0 end at such a delay, and the retries would end one after the other.
  */
 export function hedgeOf(hedge: string | undefined): string | undefined {
   if (typeof hedge !== "string") return hedge;
-  return hedge.replace(/\b\d+(ms|s|m|h)\b/g, (term) => ((parseDurationMs(term) ?? 0) > HEDGE_MS_MAX ? "24h" : term));
+  return hedge.replace(/[\w.]+/g, (term) => {
+    if (/^p[5-9]\d\.\d$/.test(term)) return term.replace(".", "");
+    return (parseDurationMs(term) ?? 0) > HEDGE_MS_MAX ? "24h" : portableDuration(term);
+  });
+}
+
+/** The option `ttl` for a node, which refuses it if it is no duration. */
+export function ttlOf(ttl: string | number | undefined): string | undefined {
+  if (typeof ttl === "number") return `${wholeMs(ttl)}ms`;
+  return typeof ttl === "string" ? portableDuration(ttl) : ttl;
+}
+
+/** Nodes before release 0.4.0 take only one whole number, with a unit up to hours. */
+function portableDuration(text: string): string {
+  const durationMs = /^\d+(ms|s|m|h)$/.test(text) ? undefined : parseDurationMs(text);
+  return durationMs ? durationText(durationMs) : text;
 }
 
 /** Whether a write has the version of a key without a value. Only agreed buckets have versions, and take it for a condition. */
@@ -76,8 +92,10 @@ export function isCreation(options: Versioned & Pick<PutOptions, "ifAbsent">): b
 
 type Versioned = Pick<DeleteOptions, "version" | "ifVersion">;
 
-/** The version that a write needs, under either of its names. */
-export function versionOf({ version, ifVersion }: Versioned): string | undefined {
+/** The version that a write needs, under either of its names. It may be given as an ETag. */
+export function versionOf(options: Versioned): string | undefined {
+  const version = options.version && bareVersion(options.version);
+  const ifVersion = options.ifVersion && bareVersion(options.ifVersion);
   if (ifVersion === undefined) return version;
   if (version === undefined || version === ifVersion) return ifVersion;
   throw badRequest("version and ifVersion are two names of one condition, and they differ: give one of them");

@@ -13,6 +13,7 @@ import {
   idempotencyOptionOf,
   isCreation,
   levelsOf,
+  ttlOf,
   versionOf,
 } from "./arguments.js";
 import type { AnyWrite } from "./batch-checks.js";
@@ -290,7 +291,7 @@ function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, plac
   if (!isNothing(op)) return { bucket, key, sort, op, context, idempotencyKey, ifAbsent, ifVersion, fence };
   const { bytes, contentType } = encodeInPlace(write.value, write.contentType, `${place}.value`);
   const value = asBuffer(bytes).toString("base64");
-  const ttl = typeof write.ttl === "number" ? `${write.ttl}ms` : write.ttl;
+  const ttl = ttlOf(write.ttl);
   return { bucket, key, sort, value, contentType, ttl, context, stamp, idempotencyKey, ifAbsent, ifVersion, fence };
 }
 

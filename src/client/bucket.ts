@@ -14,6 +14,7 @@ import {
   type Levels,
   levelOf,
   NO_LEVELS,
+  ttlOf,
   versionOf,
 } from "./arguments.js";
 import { countdown, learnBuckets, learnNow } from "./cluster-call.js";
@@ -235,7 +236,7 @@ export class ClientBucket implements Bucket {
     const written = promised<Written>((resolve, reject) => {
       const { bytes, contentType } = encodeValue(value, options.contentType);
       const headers = ["Content-Type", contentType, "Content-Length", String(bytes.length)];
-      const query = this.queryOf("w", options) + ttlOf(options.ttl);
+      const query = this.queryOf("w", options) + parameter("ttl", ttlOf(options.ttl));
       const onAnswer = (answer: HttpAnswer) => {
         const fence = answer.headers["murmur-fence"];
         const result = { context: contextOf(answer) };
@@ -583,10 +584,6 @@ function isResult({ status, headers }: HttpAnswer): boolean {
 
 function contextOf(answer: HttpAnswer): string {
   return answer.headers["murmur-context"] as string;
-}
-
-function ttlOf(ttl: string | number | undefined): string {
-  return parameter("ttl", typeof ttl === "number" ? `${ttl}ms` : ttl);
 }
 
 /** Nodes of every release know read repair as `mend`. */

@@ -293,7 +293,7 @@ export interface CellOptions extends CallOptions {
 /** Options of `get`, `count`, `elements` and `fields`. */
 export interface GetOptions extends CellOptions {
   /**
-   * When the node sends the read to one more replica, because the first ones are slow: `p95`, `10ms`, `tied` or
+   * When the node sends the read to one more replica, because the first ones are slow: `p95`, `p99.9`, `10ms`, `tied` or
    * `never`. With `never`, the client does not send it to a second node either.
    */
   readonly hedge?: string | undefined;
@@ -324,8 +324,8 @@ export interface DeleteOptions extends CellOptions {
    */
   readonly stamp?: number | undefined;
   /**
-   * Write only if the key still has this version: the `version` of a `get`, or the `context` of a write. Otherwise the call
-   * rejects with the code `precondition-failed`. Needs a bucket with `writes: agreed`.
+   * Write only if the key still has this version: the `version` of a read, the `context` of a write, or an ETag. Otherwise
+   * the call rejects with the code `precondition-failed`. Needs a bucket with `writes: agreed`.
    *
    * In such a bucket, `version: undefined` is the version of a key without a value: the write is made only if it still
    * has none. To write without a condition, leave `version` out.
@@ -414,7 +414,7 @@ export type Leader = Pick<Lock, "token" | "signal">;
 export interface PutOptions extends DeleteOptions {
   /** The content type to store. A string and bytes are stored as they are, anything else as JSON. */
   readonly contentType?: string | undefined;
-  /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. */
+  /** The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. */
   readonly ttl?: string | number | undefined;
   /** Write only if the key has no value, or reject with `precondition-failed`. Needs a bucket with `writes: agreed`. */
   readonly ifAbsent?: boolean | undefined;

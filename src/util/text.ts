@@ -5,22 +5,42 @@
 /** The longest delay a Node.js timer can hold; a longer one would fire at once. */
 export const TIMER_MS_MAX: number = 2 ** 31 - 1;
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
+/** Nodes compare their settings as texts, so durations are written only in the units that every release knows. */
+const WRITTEN_UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
+const UNIT_MS: Readonly<Record<string, number>> = { ...WRITTEN_UNIT_MS, d: 86_400_000, w: 604_800_000 };
+
+const PART = /([0-9]{1,15}(?:\.[0-9]{1,20})?)(ms|s|m|h|d|w)/g;
+/** A duration has one number with its unit, or several, as in `1h30m`. */
+export const DURATION_PATTERN: string = `^(?:${PART.source}){1,6}$`;
+const DURATION = new RegExp(DURATION_PATTERN);
 
 /**
- * A duration such as `500ms`, `60s`, `5m` or `2h` in milliseconds. Undefined when `text` is none, or too long for an
- * exact number. A number without a unit is no duration, because nobody can tell its unit.
+ * A duration such as `500ms`, `1.5s`, `1h30m` or `30d` in whole milliseconds. Undefined when `text` is none, or too long
+ * for an exact number. A number without a unit is no duration, because nobody can tell its unit.
  */
 export function parseDurationMs(text: string): number | undefined {
-  const match = /^(\d{1,15})(ms|s|m|h)$/.exec(text);
-  if (match === null) return undefined;
-  const durationMs = Number(match[1]) * (UNIT_MS[match[2] as string] as number);
-  return Number.isSafeInteger(durationMs) ? durationMs : undefined;
+  const durationMs = parseFractionalMs(text);
+  return durationMs === undefined ? undefined : wholeMs(durationMs);
 }
 
-/** The inverse of `parseDurationMs`: writes a duration in the largest unit that needs no fraction. */
+/** As `parseDurationMs`, but keeps the fraction of a millisecond. */
+export function parseFractionalMs(text: string): number | undefined {
+  if (!DURATION.test(text)) return undefined;
+  let durationMs = 0;
+  for (let part = PART.exec(text); part !== null; part = PART.exec(text)) {
+    durationMs += Number(part[1]) * (UNIT_MS[part[2] as string] as number);
+  }
+  return durationMs <= Number.MAX_SAFE_INTEGER ? durationMs : undefined;
+}
+
+/** Rounds a positive duration, but never to 0, which has a meaning of its own. */
+export function wholeMs(durationMs: number): number {
+  return durationMs > 0 ? Math.max(1, Math.round(durationMs)) : durationMs;
+}
+
+/** The inverse of `parseDurationMs`: writes a duration in the largest unit, up to hours, that needs no fraction. */
 export function durationText(durationMs: number): string {
-  const [unit, unitMs] = Object.entries(UNIT_MS).findLast(([, each]) => durationMs % each === 0) ?? ["ms", 1];
+  const [unit, unitMs] = Object.entries(WRITTEN_UNIT_MS).findLast(([, each]) => durationMs % each === 0) ?? ["ms", 1];
   return `${durationMs / unitMs}${unit}`;
 }
 

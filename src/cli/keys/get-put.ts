@@ -6,6 +6,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
+import { bareVersion } from "../../util/etag.js";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
 import { checkBucket, checkKey } from "../arguments.js";
@@ -316,7 +317,7 @@ export function contentTypeOf(body: Buffer): string {
 /** The headers of a write that is done only under a condition. */
 export function conditionHeaders({ ifAbsent, ifVersion }: PutOptions): Record<string, string> {
   if (ifAbsent === true) return { "If-None-Match": "*" };
-  return ifVersion === undefined ? {} : { "If-Match": `"${headerValue("--if-version", ifVersion)}"` };
+  return ifVersion === undefined ? {} : { "If-Match": `"${headerValue("--if-version", bareVersion(ifVersion))}"` };
 }
 
 function contextHeader(context: string | undefined): Record<string, string> {

@@ -13,7 +13,7 @@ export function addTokenCommands(program: Command, onExit: OnExit): void {
   const collect = (role: string, roles: readonly string[] = []) => [...roles, role];
   declare(token, "create", "create a token and print it; it is shown only once", [
     "murmur token create shop --role read --role write:carts,sessions > shop.token",
-    "murmur token create prometheus --role metrics --ttl 8760h",
+    "murmur token create prometheus --role metrics --ttl 365d",
     "murmur token create admin --role admin --file tokens",
   ])
     .argument("<name>", "a name for logs and for revoke")
@@ -22,7 +22,7 @@ export function addTokenCommands(program: Command, onExit: OnExit): void {
       "read, write, metrics or admin; for some buckets: write:carts,sessions. May be repeated",
       collect,
     )
-    .option("--ttl <duration>", "how long it is valid, such as 720h (default: until it is revoked)")
+    .option("--ttl <duration>", "how long it is valid, such as 30d (default: until it is revoked)")
     .option("--file <file>", "add it to this tokens file (security.tokensFile), without a running cluster")
     .addOption(CONFIG())
     .addOption(NODE())

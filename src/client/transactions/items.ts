@@ -4,7 +4,7 @@
  */
 import { asBuffer } from "../../util/bytes.js";
 import { nearestName } from "../../util/text.js";
-import { checkBucket, checkKey, hasNoVersion, versionOf } from "../arguments.js";
+import { checkBucket, checkKey, hasNoVersion, ttlOf, versionOf } from "../arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { type Base64Value, encodeInPlace } from "../values.js";
 import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
@@ -77,7 +77,7 @@ export function encodeWrite(write: TransactionPut | TransactionDelete, place: st
     ...item,
     value: asBuffer(encoded.bytes).toString("base64"),
     contentType: encoded.contentType,
-    ttl: typeof ttl === "number" ? `${ttl}ms` : ttl,
+    ttl: ttlOf(ttl),
     fence,
   };
 }

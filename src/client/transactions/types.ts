@@ -33,7 +33,7 @@ export interface TransactionDeleteOptions extends Pick<TransactionKey, "sort"> {
 export interface TransactionPutOptions extends TransactionDeleteOptions {
   /** The content type to store, as for `put`. */
   readonly contentType?: string | undefined;
-  /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. */
+  /** The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. */
   readonly ttl?: string | number | undefined;
 }
 

@@ -3,7 +3,7 @@
  * `tied`, `always`, `never`.
  */
 import { unreachable } from "../../util/assert.js";
-import { parseDurationMs } from "../../util/text.js";
+import { parseFractionalMs } from "../../util/text.js";
 import type { HedgePolicy } from "./cluster.js";
 
 export const HEDGE_EXPECTED =
@@ -18,6 +18,7 @@ const QUICK_SHARE = 0.01;
 const QUEUED_FACTOR = 2;
 /** The most terms of a `min` or `max`. Each read computes all of them, and a batch has room for a million. */
 const TERMS_MAX = 64;
+const MICROSECOND_MS = 0.001;
 
 /** Parses the text form of a policy. Returns undefined if `text` is not a policy. */
 export function parseHedgePolicy(text: string): HedgePolicy | undefined {
@@ -39,7 +40,7 @@ export function hedgePolicyText(policy: HedgePolicy): string {
     case "after":
       return `${policy.ms}ms`;
     case "quantile":
-      return `p${String(policy.share).slice(2).padEnd(2, "0")}`;
+      return quantileText(policy.share);
     case "min":
     case "max":
       return `${policy.kind}(${policy.of.map(hedgePolicyText).join(",")})`;
@@ -72,9 +73,18 @@ export function hedgeAfterMs(policy: HedgePolicy, quantileMs: (share: number) =>
   }
 }
 
-/** Parses a duration, or a quantile from `p50` to `p999`: `p95` is the share 0.95, and `p999` is 0.999. */
+/** Nodes compare their settings as texts, and earlier releases write p99.9 as `p999`. */
+function quantileText(share: number): string {
+  const digits = String(share).slice(2).padEnd(2, "0");
+  return digits.length <= 3 ? `p${digits}` : `p${digits.slice(0, 2)}.${digits.slice(2)}`;
+}
+
+/** Parses a duration, or a quantile from `p50` to `p99.99`: `p95` is the share 0.95, and `p99.9` or `p999` is 0.999. */
 function parseTerm(term: string): HedgePolicy | undefined {
-  if (/^p[5-9]\d{1,2}$/.test(term)) return { kind: "quantile", share: Number(`0.${term.slice(1)}`) };
-  const ms = parseDurationMs(term);
-  return ms === undefined || ms === 0 ? undefined : { kind: "after", ms };
+  if (/^p[5-9]\d(\d|\.\d{1,2})?$/.test(term))
+    return { kind: "quantile", share: Number(`0.${term.slice(1).replace(".", "")}`) };
+  const ms = parseFractionalMs(term);
+  return ms === undefined || ms === 0
+    ? undefined
+    : { kind: "after", ms: Math.max(MICROSECOND_MS, Number(ms.toFixed(3))) };
 }

@@ -225,12 +225,15 @@ function earlierReleaseText(old: readonly Owner[]): string {
 
 /** Why a write may not have its level, if so: a majority of all owners decides, and no other number. */
 function levelRefusal(parts: CoordinatorParts, { level }: WriteRequest, owners: readonly Owner[]): string | undefined {
-  const asked = planFor(level, owners, hereOf(parts));
-  const isLocal = level === "ANY" || (typeof level === "string" && level.startsWith("LOCAL_"));
+  const here = hereOf(parts);
+  const asked = planFor(level, owners, here);
+  // A local level promises not to wait for another datacenter, which holds only if all owners are in this one.
+  const isLocal = level === "LOCAL_ONE" || level === "LOCAL_QUORUM";
+  const isTooNear = isLocal && owners.some(({ datacenter }) => datacenter !== here.datacenter);
   // Any majority decides. It may lack a majority of one datacenter.
   const isApart = level === "EACH_QUORUM" && owners.some(({ datacenter }) => datacenter !== owners[0]?.datacenter);
-  const isBeyond = isApart || (!isLocal && asked.required > quorumOf(owners.length));
-  if (!isLocal && !isBeyond) return undefined;
+  const isBeyond = isApart || asked.required > quorumOf(owners.length);
+  if (level !== "ANY" && !isTooNear && !isBeyond) return undefined;
   return `the writes of an agreed bucket are decided by a majority of all replicas; use QUORUM, not ${level}`;
 }
 

@@ -69,6 +69,7 @@ export function checkRules(cluster: ClusterDraft, refusals: Refusals): void {
     if (!bucket) continue;
     checkReplication(bucket.replication, nodes, [...path, "replication"], refuse);
     checkLevels(cluster, bucket, path, refuse);
+    if (bucket.writes !== undefined) checkAgreed(cluster, bucket, path, refuse);
     checkUse(bucket, path, refuse);
     checkTtl(bucket, cluster.limits ?? {}, path, refuse);
     checkCoalesce(bucket, cluster.limits ?? {}, path, refuse);
@@ -249,10 +250,9 @@ function checkFeatures({ defaults, buckets }: ClusterDraft, refusals: Refusals):
 
 /** Some settings are only for certain types: `clientStamps` for registers, and `merge` for siblings. */
 function checkUse(bucket: BucketDraft, path: Path, refuse: Refuse): void {
-  const { type = "register", cells, clientStamps, merge, ttl, writes } = bucket;
+  const { type = "register", cells, clientStamps, merge, ttl } = bucket;
   const expect = (key: string, needed: string) =>
     refuse([...path, key], `expected a bucket of type ${needed}, found ${type}; remove the line`);
-  if (writes !== undefined) checkAgreed(bucket, path, refuse);
   if (cells !== undefined && type !== ROW) expect("cells", ROW);
   if (clientStamps === true && type !== "register") expect("clientStamps", "register");
   if (merge !== undefined && type !== "siblings") expect("merge", "siblings");
@@ -295,7 +295,7 @@ function checkRedis({ redis, buckets }: ClusterDraft, refuse: Refuse): void {
 }
 
 /** Agreed registers have no timestamps from clients. A majority of all owners decides on their writes. */
-function checkAgreed(bucket: BucketDraft, path: Path, refuse: Refuse): void {
+function checkAgreed(cluster: ClusterDraft, bucket: BucketDraft, path: Path, refuse: Refuse): void {
   const { type = "register", cells = "register", clientStamps, consistency } = bucket;
   const content = type === ROW ? cells : type;
   if (content !== "register") {
@@ -305,12 +305,20 @@ function checkAgreed(bucket: BucketDraft, path: Path, refuse: Refuse): void {
     refuse([...path, "clientStamps"], "expected no clientStamps in a bucket with writes: agreed; remove the line");
   }
   if (path[0] === "defaults") refuse([...path, "writes"], "expected this line in buckets only; name them one by one");
+  const majorities = isInOneDatacenter(cluster, bucket)
+    ? [DEFAULT_LEVEL, "LOCAL_QUORUM", "EACH_QUORUM"]
+    : [DEFAULT_LEVEL];
   for (const use of ["read", "write"] as const) {
     const level = consistency?.[use];
-    if (level === undefined || String(level).toUpperCase() === DEFAULT_LEVEL) continue;
+    if (level === undefined || majorities.includes(String(level).toUpperCase())) continue;
     const why = "which is the default of a bucket with writes: agreed; a request may ask for another consistency level";
     refuse([...path, "consistency", use], `expected QUORUM, ${why}, found ${level}; remove the line`);
   }
+}
+
+function isInOneDatacenter(cluster: ClusterDraft, { replication = cluster.replication }: BucketDraft): boolean {
+  if (typeof replication === "object") return Object.values(replication).filter(Boolean).length === 1;
+  return new Set(cluster.nodes?.map((node) => node?.datacenter ?? DEFAULT_DATACENTER)).size === 1;
 }
 
 /** The limit for clients also applies to the time to live of a bucket. */

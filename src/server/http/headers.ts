@@ -26,6 +26,7 @@ import {
   isUncheckedContext,
 } from "../../core/crdt/causal-context.js";
 import { asBuffer } from "../../util/bytes.js";
+import { etagOfVersion } from "../../util/etag.js";
 import { essenceOf } from "../../util/json-value.js";
 import { base64urlDecoded } from "./address.js";
 import { badRequest, Problem } from "./problem.js";
@@ -118,7 +119,7 @@ export function keyHeaders(
   isAgreed = false,
 ): KeyHeaders {
   const text = contextText(owner, context);
-  if (isAgreed && form === "") return agreedHeaders(text, context, replicas);
+  if (isAgreed) return agreedHeaders(text, context, replicas, form);
   const tagged = form === "" ? text : `${text} ${form}`;
   const tag = `"${hash("sha256", tagged, "base64url").slice(0, ETAG_CHARACTERS)}"`;
   const etag = form === "" ? tag : `W/${tag}`;
@@ -131,8 +132,8 @@ export function keyHeaders(
  * The headers for a key of an agreed bucket. Its ETag names a version, so that a write can be made conditional on it
  * (preconditions.ts).
  */
-function agreedHeaders(text: string, context: Context, replicas: readonly ReplicaCall[]): KeyHeaders {
-  const etag = `"${text}"`;
+function agreedHeaders(text: string, context: Context, replicas: readonly ReplicaCall[], form: string): KeyHeaders {
+  const etag = etagOfVersion(text, form);
   const fence = highestTimeUs(context);
   const list = ["Murmur-Context", text, "ETag", etag, ...(fence === 0 ? [] : ["Murmur-Fence", String(fence)])];
   addTiming(list, replicas);

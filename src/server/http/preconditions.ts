@@ -9,6 +9,7 @@ import type { BucketConfig } from "../../core/config/cluster.js";
 import { type ContextKey, decodeContextToken, isContextOf, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { Stamp } from "../../core/crdt/stamp.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
+import { bareVersion } from "../../util/etag.js";
 import { base64urlDecoded } from "./address.js";
 import { badRequest, Problem } from "./problem.js";
 
@@ -29,8 +30,9 @@ function matchesEtag(header: string, etag: string, isStrong: boolean): boolean {
   return tagsOf(header).map(opaqueOf).includes(opaqueOf(etag));
 }
 
+/** A header without any quotes is one tag: a version, or an ETag whose quotes a shell has removed. */
 function tagsOf(header: string): string[] {
-  return header.match(/(?:W\/)?"[^"]*"/g) ?? [];
+  return header.match(/(?:W\/)?"[^"]*"/g) ?? [`"${header.trim()}"`];
 }
 
 function opaqueOf(tag: string): string {
@@ -76,7 +78,7 @@ export function conditionOf(
   return { kind: "versions", versions: tagsOf(match ?? "").flatMap((tag) => versionIn(tag, owner) ?? []) };
 }
 
-/** The condition of a write in a batch. `ifVersion` has a context, which is an ETag of an agreed bucket without its quotes. */
+/** The condition of a write in a batch. `ifVersion` has a context or an ETag. */
 export function conditionOfItem(
   { ifAbsent, ifVersion }: Readonly<Record<string, unknown>>,
   owner: ContextKey,
@@ -91,8 +93,9 @@ export function conditionOfItem(
     return new Problem("type-mismatch", `${place}.${isAbsent ? "ifAbsent" : "ifVersion"} ${ONLY_AGREED}`);
   if (isAbsent && ifVersion !== undefined) return badRequest(`${place}: takes ifAbsent or ifVersion, not both`);
   if (isAbsent) return { kind: "absent" };
-  if (typeof ifVersion !== "string") return badRequest(`${place}.ifVersion: takes the context of an answer`);
-  return { kind: "versions", versions: [versionIn(`"${ifVersion}"`, owner) ?? []].flat() };
+  if (typeof ifVersion !== "string")
+    return badRequest(`${place}.ifVersion: takes the context or the ETag of an answer`);
+  return { kind: "versions", versions: [versionIn(`"${bareVersion(ifVersion)}"`, owner) ?? []].flat() };
 }
 
 function versionIn(tag: string, owner: ContextKey): Stamp | undefined {

@@ -221,7 +221,7 @@ function presentName(operation: Operation, given: string): string {
 }
 
 /** A problem that names the parameter as the client did. */
-function inWordsOf(given: string, name: string, problem: Problem): Problem {
+export function inWordsOf(given: string, name: string, problem: Problem): Problem {
   const isOther = given !== name && problem.detail.startsWith(`${name} `);
   return isOther ? badRequest(`${given}${problem.detail.slice(name.length)}`) : problem;
 }

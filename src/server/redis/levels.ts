@@ -5,6 +5,7 @@ import type { BucketConfig } from "../../core/config/cluster.js";
 import { LEVEL_NAMES, type Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
 import { ownersCount } from "../http/query.js";
+import type { Edge } from "../http/server/edge.js";
 import { quoted, Refusal } from "./reply.js";
 
 /** The consistency levels that a client has chosen. Where one is undefined, the bucket's default applies. */
@@ -52,4 +53,12 @@ export function replicasAt(level: Level, { replication, isAgreed }: BucketConfig
     return quorumOf(typeof replication === "number" ? owners : Math.min(...Object.values(replication)));
   }
   return { ALL: owners, THREE: 3, TWO: 2, ONE: 1, LOCAL_ONE: 1, ANY: 1 }[level];
+}
+
+/** Whether a level is QUORUM in this bucket, or means the same because all its replicas are in this node's datacenter. */
+export function isQuorum(level: Level, { replication }: BucketConfig, { config, node }: Edge): boolean {
+  if (level !== "LOCAL_QUORUM" && level !== "EACH_QUORUM") return level === "QUORUM";
+  const here = config.nodes.find(({ id }) => id === node.self)?.datacenter;
+  if (typeof replication === "number") return config.nodes.every(({ datacenter }) => datacenter === here);
+  return Object.entries(replication).every(([datacenter, count]) => datacenter === here || count === 0);
 }

@@ -5,7 +5,7 @@ import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/coordina
 import { type AtomicChange, keysOf, mayWrite } from "./atomic-changes.js";
 import { type Call, joinReplies, type Plan } from "./command.js";
 import type { Target } from "./keyspace.js";
-import { type Levels, levelBeforeWrite } from "./levels.js";
+import { isQuorum, type Levels, levelBeforeWrite } from "./levels.js";
 import { asRefusal, Refusal, type Reply } from "./reply.js";
 import type { Session } from "./session.js";
 
@@ -23,7 +23,8 @@ export async function performOnSeveral(session: Session, plan: Plan, call: Call)
 function isMadeAtomic({ node }: Session, change: AtomicChange, { name, bytes, levels }: Call): boolean {
   const fits = keysOf(change).length <= TRANSACTION_KEYS_MAX && bytes <= TRANSACTION_BYTES_MAX;
   // A client that has chosen another level for its reads gets that level.
-  if (!mayWrite(change)) return fits && (levels.read ?? "QUORUM") === "QUORUM";
+  if (!mayWrite(change))
+    return fits && change.targets.every(({ settings }) => isQuorum(levels.read ?? "QUORUM", settings, node.edge));
   if (!fits) node.atomicChanges.warnNotAtomic(name);
   return fits;
 }

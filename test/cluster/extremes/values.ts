@@ -13,7 +13,19 @@ export const NUMBERS: readonly string[] = [
 ];
 
 export const DURATIONS: readonly string[] = [
-  ...["0ms", "1ms", "100ms", "30s", `${2 ** 31 - 1}ms`, `${2 ** 31}ms`, "600h", "8784000h", "2501999792h"],
+  ...[
+    "0ms",
+    "1ms",
+    "100ms",
+    "30s",
+    `${2 ** 31 - 1}ms`,
+    `${2 ** 31}ms`,
+    "600h",
+    "8784000h",
+    "2501999792h",
+    "0.0001ms",
+    "4w1.5d",
+  ],
   ...["ms", "h"].map((unit) => `${"9".repeat(15)}${unit}`),
 ];
 

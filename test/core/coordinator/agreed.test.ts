@@ -146,15 +146,18 @@ test("an owner with a new disk takes part again after a minute, and knows what w
 
 test("writes at levels that a majority does not meet are refused", () => {
   const cluster = clusterOf();
-  for (const level of ["ANY", "LOCAL_QUORUM", "ALL"] as const)
-    assert.equal(kindOf(put(cluster, "n1", "a", { level })), "bad-level");
-  for (const level of ["ONE", "TWO", 2, "EACH_QUORUM"] as const)
+  for (const level of ["ANY", "ALL"] as const) assert.equal(kindOf(put(cluster, "n1", "a", { level })), "bad-level");
+  for (const level of ["ONE", "TWO", 2, "EACH_QUORUM", "LOCAL_QUORUM", "LOCAL_ONE"] as const)
     assert.equal(kindOf(put(cluster, "n1", "a", { level })), "ok");
   // Of four owners in two datacenters, three are a majority, but may be one only in the second.
   const place = (index: number) => ({ datacenter: `dc${index % 2}`, rack: `r${index}` });
   const apart = clusterOf({ nodes: 4, replication: { dc0: 2, dc1: 2 }, place });
   assert.equal(kindOf(put(apart, "n1", "a", { level: "EACH_QUORUM" })), "bad-level");
+  assert.equal(kindOf(put(apart, "n1", "a", { level: "LOCAL_QUORUM" })), "bad-level");
   assert.equal(kindOf(put(apart, "n1", "a")), "ok");
+  const inOne = clusterOf({ nodes: 4, replication: { dc0: 2 }, place });
+  const kinds = ["n1", "n2"].map((at) => kindOf(put(inOne, at, "a", { level: "LOCAL_QUORUM" })));
+  assert.deepEqual(kinds, ["ok", "bad-level"]);
 });
 
 test("a batch reads and writes agreed keys too", () => {

@@ -415,8 +415,14 @@ test("durations have a unit", () => {
     ["5m", 300_000],
     ["2h", 7_200_000],
     ["0s", 0],
+    ["30d", 2_592_000_000],
+    ["1w", 604_800_000],
+    ["1h30m", 5_400_000],
+    ["1.1s", 1100],
+    ["1.5ms", 2],
+    ["0.1ms", 1],
   ];
-  for (const text of ["", "60", "s", "1.5s", "-1s", " 1s", "1d", "1S", "999999999999999h"])
+  for (const text of ["", "60", "s", "1.s", "1,5s", "1h30", "-1s", " 1s", "1y", "1S", "999999999999999h"])
     cases.push([text, undefined]);
   for (const [text, expected] of cases) assert.equal(parseDurationMs(text), expected, text);
 });

@@ -4,8 +4,10 @@
  * People make clients from it with openapi-generator, which knows little of what JSON Schema can say. So where several
  * types are possible, the schema says in words which ones, and a title names what would else have a long made-up name.
  */
+
 import type { Limits } from "../../../core/config/limits.js";
 import type { ReplicaCall } from "../../../core/coordinator/coordinator.js";
+import { DURATION_PATTERN } from "../../../util/text.js";
 import { PROBLEMS, type ProblemCode } from "../problem.js";
 
 export type Json = Readonly<Record<string, unknown>>;
@@ -240,7 +242,7 @@ export function writeFields(limits: Limits): Json {
     ifAbsent: { type: ["boolean", "null"], description: "true: only if the key has no value. In agreed buckets." },
     ifVersion: {
       type: "string",
-      description: "Only if the key is still in the version with this context. In agreed buckets.",
+      description: "Only if the key is still in the version with this context or ETag. In agreed buckets.",
     },
     fence: { type: "integer", minimum: 0, description: "As the query parameter of a key. In agreed buckets." },
   };
@@ -258,6 +260,7 @@ export function batchSchema(limits: Limits): object {
       writes: { type: "array", items: itemSchema("BatchWrite", writeFields(limits)) },
       r: LEVEL,
       w: LEVEL,
+      consistency: { ...LEVEL, description: "One consistency level in place of r and w." },
       timeoutMs: { type: "number", minimum: 1, maximum: limits.requestDeadlineMsMax },
       partial: { type: "boolean", default: true, description: "false: if one item fails, the answer is an error." },
       hedge: { type: "string" },
@@ -383,7 +386,7 @@ export const FOUND_SCHEMA = {
 export const COUNT_SCHEMA = { type: "integer", format: "int64", minimum: 1 };
 /** The name of a bucket or of a token. */
 export const NAME_SCHEMA = { type: "string", pattern: "^[A-Za-z0-9_.-]{1,64}$" };
-export const DURATION_SCHEMA = { type: "string", pattern: "^[0-9]+(ms|s|m|h)$", examples: ["500ms"] };
+export const DURATION_SCHEMA = { type: "string", pattern: DURATION_PATTERN, examples: ["500ms"] };
 
 export function pathParameter(name: string, description: string, schema: Json): Json {
   return { name, in: "path", required: true, description, schema };

@@ -51,7 +51,9 @@ import {
   cellRefusal,
   defaultQuery,
   FORMER_NAMES,
+  inWordsOf,
   type KeyQuery,
+  LEVEL_PARAMETER,
   type Operation,
   PARAMETERS,
   quoted,
@@ -178,7 +180,18 @@ export interface ParsedBatch {
 
 // The known fields of each object; others are refused.
 const READ_OPTIONS = ["r", "hedge", "readRepair", "merge"] as const;
-const BATCH_FIELDS = ["reads", "writes", "w", "timeoutMs", "partial", "return", "details", "repeated", ...READ_OPTIONS];
+const BATCH_FIELDS = [
+  "reads",
+  "writes",
+  "w",
+  LEVEL_PARAMETER,
+  "timeoutMs",
+  "partial",
+  "return",
+  "details",
+  "repeated",
+  ...READ_OPTIONS,
+];
 const READ_FIELDS = ["bucket", "key", "key64", "sort"];
 const PUT_FIELDS = ["value", "contentType", "context", "stamp", "ttl", "delete"];
 const CONDITIONS = ["ifAbsent", "ifVersion", "fence"];
@@ -389,8 +402,30 @@ export class BatchParser {
       const value = this.fields[option];
       if (value !== undefined) this.parseOption(operation, option, value, query, config);
     }
+    // A level such as ANY need not suit the reads of a batch that has only writes.
+    if (bucket !== undefined || (operation === "put" && this.isEmpty()))
+      this.parseConsistency(operation, query, config);
     this.queries.set(name, query);
     return query;
+  }
+
+  private isEmpty(): boolean {
+    return this.items("reads").length + this.items("writes").length === 0;
+  }
+
+  /** `consistency` stands for both `r` and `w`. Neither may overrule the other, because a level could get weaker that way. */
+  private parseConsistency(operation: "read" | "put", query: KeyQuery, bucket: BucketConfig): void {
+    const value = this.fields[LEVEL_PARAMETER];
+    if (value === undefined) return;
+    if (typeof value !== "string" && typeof value !== "number") {
+      throw refusal(LEVEL_PARAMETER, "takes one level; for two, give r and w");
+    }
+    const name = operation === "read" ? "r" : "w";
+    const { level } = query;
+    const problem = PARAMETERS[operation].get(name)?.(query, String(value), bucket, this.edge.limits);
+    if (problem !== undefined) throw refuseWith(inWordsOf(LEVEL_PARAMETER, name, problem));
+    if (this.fields[name] === undefined || level === query.level) return;
+    throw refusal(LEVEL_PARAMETER, `is ${query.level}, and ${name} is ${level}; give one of them, or r and w`);
   }
 
   /** Parses one option into `query`, as a query parameter. */
