@@ -13,7 +13,7 @@ import { commandOf } from "./commands/table.js";
 import { checkLength } from "./draft.js";
 import type { KeyQueue } from "./key-queue.js";
 import type { Keyspace, Target } from "./keyspace.js";
-import { DEFAULT_LEVELS, type Levels, levelBeforeWrite, levelsIn, replicasAt } from "./levels.js";
+import { DEFAULT_LEVELS, isQuorum, type Levels, levelBeforeWrite, levelsIn, replicasAt } from "./levels.js";
 import type { NodeRequests } from "./node-requests.js";
 import type { Request } from "./parser.js";
 import {
@@ -281,7 +281,7 @@ export class Session {
     if (keys.length > TRANSACTION_KEYS_MAX) throw TOO_LARGE;
     const writes = mayWrite(change);
     const { write = "QUORUM" } = call.levels;
-    if (writes && write !== "QUORUM") {
+    if (writes && !keys.every(({ settings }) => isQuorum(write, settings, this.node.edge))) {
       throw unsupported(
         `a change of several keys is decided by a majority of their replicas; use QUORUM, not ${write}`,
       );

@@ -25,6 +25,7 @@ test("several exact keys", async (context) => {
     assert.deepEqual(replies, ["+OK", "+OK", 2, "+OK", 1, "+OK", [null, "2"]]);
     assert.match(String(await exec("SET a 1", "SET r:a 1")), /^-CROSSSLOT .*all its keys are exact/);
     await client.expect(["MURMUR.WITH w=ANY MSET a 1 b 1", /^-UNSUPPORTED .*use QUORUM/], ["EXISTS a b r:a", 0]);
+    await client.expect(["MURMUR.WITH w=LOCAL_QUORUM MSET a 1 b 1", "+OK"], ["DEL a b", 2]);
   });
 
   await context.test("a change of any watched key stops it, even one that is undone", async () => {
