@@ -23,9 +23,24 @@
  * An owner that has taken over during the call cannot tell either, because it may have copied the stamp after its time.
  */
 
-import { CLOCKS_DIFFER_MS } from "../crdt/stamp.js";
+import { equalBytes } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import { DEFAULT_HEDGE } from "../config/cluster.js";
+import { type Context, contextUpTo, highestTimeUs } from "../crdt/causal-context.js";
+import { CLIENT, CLOCKS_DIFFER_MS, type Stamp } from "../crdt/stamp.js";
 import type { ClockSkew } from "../membership/clock-skew.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
+import type { OnReply } from "../rpc/messages.js";
+import {
+  type CoordinatorParts,
+  type FailureKind,
+  ownStampOf,
+  type ReplicaCall,
+  type WriteRequest,
+} from "./coordinator.js";
+import { quorumOf, readLevelBefore } from "./quorum.js";
+import type { ReplicaCalls } from "./quorum-request.js";
+import { readState } from "./read.js";
 
 /** One of several attempts to make the same write. */
 export interface Attempt {
@@ -37,7 +52,13 @@ export interface Attempt {
   readonly repeatedMs: number | undefined;
 }
 
-export type Age = "older" | "newer" | "unknown";
+/** What becomes of an attempt. One that is skipped succeeds, with this `context` unless it has sent a stamp of its own. */
+export type Verdict =
+  | { readonly kind: "write"; readonly state: unknown; readonly stamp: Stamp; readonly createdAtUs: number }
+  | { readonly kind: "skip"; readonly context?: Context }
+  | { readonly kind: "refuse"; readonly failure: FailureKind; readonly detail: string };
+
+type Age = "older" | "newer" | "unknown";
 
 interface Write {
   readonly attempt?: Attempt | undefined;
@@ -60,10 +81,118 @@ const LATE_SHARE = 0.2;
 const US_PER_MS = 1000;
 /** The client has the clock of one node, and the value that of another. Each may differ from this node's clock. */
 const TOLERANCE_US = 2 * CLOCKS_DIFFER_MS * US_PER_MS;
+/** A repeated write reads first. This share of its time is for the read, and the rest for the write. */
+const READ_SHARE = 0.5;
+const TOO_LATE: Verdict = {
+  kind: "refuse",
+  failure: "timeout",
+  detail: "this request came late or a clock was set, and the value that is there may be newer: send it again",
+};
 
-/** Whether another attempt at this write may have been made already. */
-export function mayBeSecond(clocks: Clocks, request: Write): boolean {
-  return request.attempt !== undefined && (request.attempt.repeatedMs !== undefined || isLate(clocks, request));
+/** One attempt at its coordinator. Create it when the attempt arrives. */
+export class RepeatedWrite {
+  private readonly latestUs: number;
+  /** Whether the owners were read, so that the stamp of this attempt is above all that was acknowledged before its call. */
+  private hasRead = false;
+
+  constructor(
+    private readonly parts: CoordinatorParts,
+    private readonly request: WriteRequest,
+    private readonly attempt: Attempt,
+    private readonly calls: ReplicaCalls,
+  ) {
+    this.latestUs = latestBeginningUs(parts, attempt);
+  }
+
+  /** Whether another attempt may have been made already. That does not matter to a write that brings its own stamp. */
+  get mayBeSecond(): boolean {
+    const { parts, request, attempt } = this;
+    return ownStampOf(request) === undefined && (attempt.repeatedMs !== undefined || isLate(parts, request));
+  }
+
+  /** Reads the owners, of which the write's level needs `required`, to see whether a value is from after the call began. */
+  readFirst(owners: number, required: number, onVerdict: (verdict: Verdict) => void): void {
+    const { parts, request, calls } = this;
+    const { bucket, key, sort, context } = request;
+    const level = readLevelBefore(request.level, owners);
+    const deadlineMs = calls.remainingMs * READ_SHARE;
+    const reading = { bucket, key, sort, level, deadlineMs, hedge: DEFAULT_HEDGE, readRepair: true };
+    parts.meter.count("murmur_writes_repeated_total");
+    readState(parts, reading, (found) => {
+      if (calls.isFinished) return;
+      // A level below a majority goes on without one.
+      if (!found.ok && required >= quorumOf(owners)) {
+        const detail = `this write was repeated, and must read first: ${found.failure.detail}`;
+        return onVerdict({ kind: "refuse", failure: found.failure.kind, detail });
+      }
+      this.hasRead = found.ok;
+      const last = found.ok ? parts.latticeOf(bucket).lastStamp(found.state) : undefined;
+      if (!found.ok || last === undefined || last.timeUs <= highestTimeUs(context))
+        return onVerdict(this.replace(last));
+      this.findAge(last.timeUs, found.replicas, (age) => {
+        if (age === "unknown") onVerdict(TOO_LATE);
+        else onVerdict(age === "older" ? this.replace(last) : this.skip(found.state, last));
+      });
+    });
+  }
+
+  /** This attempt was sent, and an owner has a value of this later time. */
+  onSuperseded(timeUs: number): Verdict {
+    const age = ageOf(this.parts, this.request, this.latestUs, timeUs);
+    if (age === "older") return this.writeAbove(timeUs, this.parts.entryAges.nowUs());
+    // The newer value may be at one owner alone, and hide an earlier write that is above this one at the others.
+    return age === "newer" && this.hasRead ? { kind: "skip" } : TOO_LATE;
+  }
+
+  /** A value counts as newer than this write only if the owners that were read agree that clocks were right. */
+  private findAge(timeUs: number, read: readonly ReplicaCall[], onAge: (age: Age) => void): void {
+    const { parts, request, attempt, calls, latestUs } = this;
+    const sinceUs = Math.min(attempt.begunUs, latestUs);
+    const age = ageOf(parts, request, latestUs, timeUs, parts.haveOwnersChangedSince(sinceUs));
+    if (age !== "newer") return onAge(age);
+    const asked = read.filter(
+      ({ node, role, state }) => state !== "failed" && role !== "late" && parts.canCheckClock(node),
+    );
+    const ask = ({ node }: ReplicaCall, onReply: OnReply<"clock-check">) =>
+      calls.send(node, { kind: "clock-check", sinceUs }, onReply);
+    each(asked, ask, (replies) => {
+      if (calls.isFinished) return;
+      const verdicts = replies.map((reply) => (reply?.kind === "clock-check-reply" ? reply.wereRight : undefined));
+      onAge(
+        verdicts.includes(undefined) ? "unknown" : ageOf(parts, request, latestUs, timeUs, verdicts.includes(false)),
+      );
+    });
+  }
+
+  /** Replaces the value with the stamp `last`, as of the call's beginning. */
+  private replace(last: Stamp | undefined): Verdict {
+    const { parts, request, attempt } = this;
+    const begunUs = Math.floor(Math.min(attempt.begunUs, parts.hybridClock.nowMs() * US_PER_MS));
+    const aboveUs = Math.max(begunUs, highestTimeUs(request.context), last?.timeUs ?? 0);
+    // Without a value, there may have been a later delete whose tombstone is collected: the entry counts as old.
+    // With one, it counts as old as its stamp, because feeds rely on values reaching a disk soon after that time.
+    return this.writeAbove(aboveUs, last === undefined ? begunUs : Math.min(aboveUs, parts.entryAges.nowUs()));
+  }
+
+  /** Writes with a stamp right above this time. Writes that came in the meantime win over it. */
+  private writeAbove(aboveUs: number, createdAtUs: number): Verdict {
+    const stamp = this.parts.hybridClock.stampAfter(aboveUs);
+    const lattice = this.parts.latticeOf(this.request.bucket);
+    return { kind: "write", state: lattice.mutate(lattice.bottom, { ...this.request, stamp }), stamp, createdAtUs };
+  }
+
+  /** Leaves a newer state. The client's context covers it only if it has the value of this write. */
+  private skip(state: unknown, last: Stamp): Verdict {
+    const below = { timeUs: Math.max(highestTimeUs(this.request.context), last.timeUs - 1), actor: CLIENT };
+    return { kind: "skip", context: contextUpTo(this.isSame(state) ? last : below) };
+  }
+
+  private isSame(state: unknown): boolean {
+    const { op, bucket } = this.request;
+    const [content] = this.parts.latticeOf(bucket).view(state, this.parts.hybridClock.nowMs()).contents;
+    if (op.kind !== "put" || content === undefined) return op.kind === "delete" && content === undefined;
+    return content.contentType === op.contentType && equalBytes(content.value, op.value);
+  }
 }
 
 function isLate({ hybridClock }: Clocks, { attempt, deadlineMs }: Write): boolean {
@@ -98,7 +227,7 @@ export function wereClocksRight({ hybridClock, clockSpreadMs, hasClockJumpedSinc
 }
 
 /** The latest time at which the call can have begun, by this node's clock alone. Call it when the attempt arrives. */
-export function latestBeginningUs({ hybridClock }: Clocks, { repeatedMs = 0 }: Attempt): number {
+function latestBeginningUs({ hybridClock }: Clocks, { repeatedMs = 0 }: Attempt): number {
   return Math.max(0, Math.floor((hybridClock.nowMs() - repeatedMs) * US_PER_MS));
 }
 
@@ -109,7 +238,7 @@ export function latestBeginningUs({ hybridClock }: Clocks, { repeatedMs = 0 }: A
  * Within `TOLERANCE_US`, or while a node's clock is wrong, the order is not known. Then the write is made, unless it comes
  * so late that its client may have gone on.
  */
-export function ageOf(clocks: Clocks, request: Write, latestUs: number, timeUs: number, doOwnersDoubt = false): Age {
+function ageOf(clocks: Clocks, request: Write, latestUs: number, timeUs: number, doOwnersDoubt = false): Age {
   if (request.attempt === undefined) return "older";
   const { begunUs } = request.attempt;
   const areRight = !doOwnersDoubt && wereClocksRight(clocks, Math.min(begunUs, latestUs));

@@ -15,13 +15,10 @@
  */
 
 import { assert } from "../../util/assert.js";
-import { equalBytes } from "../../util/bytes.js";
-import { each } from "../../util/each.js";
-import { DEFAULT_HEDGE } from "../config/cluster.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../crdt/causal-context.js";
-import { CLIENT, type Stamp } from "../crdt/stamp.js";
+import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
-import type { Entry, MergeReply, MergeResult, OnReply, Refused, Updated } from "../rpc/messages.js";
+import type { Entry, MergeReply, MergeResult, Refused, Updated } from "../rpc/messages.js";
 import { isAgreed, writeAgreed } from "./agreement.js";
 import {
   type CoordinatorParts,
@@ -33,7 +30,6 @@ import {
   locateRow,
   type MergedState,
   ownStampOf,
-  type ReplicaCall,
   type RowLocation,
   refusalOf,
   remainingOp,
@@ -42,10 +38,9 @@ import {
 } from "./coordinator.js";
 import { HintedHandoff, type HintedHandoffHost } from "./hinted-handoff.js";
 import { WriteLosses } from "./lost-updates.js";
-import { type Owner, type Plan, planFor, quorumOf, readLevelBefore, WriteTally } from "./quorum.js";
+import { type Owner, type Plan, planFor, WriteTally } from "./quorum.js";
 import { ReplicaCalls, Restarts } from "./quorum-request.js";
-import { readState } from "./read.js";
-import { type Age, type Attempt, ageOf, latestBeginningUs, mayBeSecond } from "./repeated-write.js";
+import { RepeatedWrite, type Verdict } from "./repeated-write.js";
 import { UpdatePath } from "./update.js";
 
 /** Writes one key; `done` is called exactly once. */
@@ -69,14 +64,11 @@ export function write(parts: CoordinatorParts, request: WriteRequest, done: (out
   const context = request.takesLatest === true && !lattice.blind ? EMPTY_CONTEXT : request.context;
   const isSame = op === request.op && context === request.context;
   const path = new WritePath(parts, isSame ? request : { ...request, op, context }, place, plan, done);
-  const { attempt } = request;
   // Only the stamp of a register tells whether a repeated write was made.
-  const isBlind = lattice.blind || (attempt === undefined && lattice.isBlind?.(op) === true);
+  const isBlind = lattice.blind || (request.attempt === undefined && lattice.isBlind?.(op) === true);
   // A change with an id needs the state that a quorum has: it contains the ids of all earlier changes.
   if (!isBlind || request.id !== undefined) path.updateAtOwner();
-  else if (attempt !== undefined && ownStampOf(request) === undefined && mayBeSecond(parts, request)) {
-    path.readAndWrite(attempt);
-  } else path.stampAndSend(highestTimeUs(request.context));
+  else path.begin();
 }
 
 /** Writes a state that is stamped already, and that no owner reports as superseded: the mark of a clear. */
@@ -114,12 +106,8 @@ class WritePath {
   private entry: Entry | undefined;
   private readonly restarts: Restarts;
   private wasSent = false;
-  /**
-   * Whether a repeated write has read the owners, so that its stamp is above all that was acknowledged before its call.
-   */
-  private hasRead = false;
-  /** The latest time at which the client's call can have begun; 0 if the client does not repeat this write. */
-  private readonly latestUs: number;
+  /** Undefined if the client does not repeat this write. */
+  private readonly repeated: RepeatedWrite | undefined;
   /** The time of the highest stamp that superseded this write; 0 if there is none. */
   private supersededByUs = 0;
   /** The client's causal context after this write. */
@@ -138,46 +126,20 @@ class WritePath {
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
     this.tally = new WriteTally(plan.groups, plan.takesHints, plan.otherLayoutGroups);
-    this.latestUs = request.attempt === undefined ? 0 : latestBeginningUs(parts, request.attempt);
     this.losses = new WriteLosses(parts, place.row, request.context, request.op.kind === "put");
     this.calls = new ReplicaCalls(parts, request.deadlineMs, () => this.fail("timeout"));
+    this.repeated = request.attempt && new RepeatedWrite(parts, request, request.attempt, this.calls);
     this.restarts = new Restarts(parts, this.calls, () => this.planAgain());
   }
 
-  /** All owners that get the write: while the key moves, those of both layouts. */
-  private get holders(): readonly Owner[] {
-    const { owners, otherLayoutOwners } = this.place;
-    if (otherLayoutOwners === undefined) return owners;
-    return [...owners, ...otherLayoutOwners.filter((other) => !owners.some(({ node }) => node === other.node))];
-  }
-
-  /**
-   * Plans the write anew after a change of the topology. The same state goes to the present owners, since merging it
-   * twice does no harm. An update that nobody made is asked for anew.
-   */
-  private planAgain(): void {
-    const { parts, entry } = this;
-    this.place = locateRow(parts, this.place.row);
-    const plan = planFor(this.request.level, this.place.owners, hereOf(parts), this.place.otherLayoutOwners);
-    if (!plan.ok) return this.fail(entry === undefined ? plan.kind : "failed", plan.detail);
-    this.plan = plan;
-    this.nextRound();
-    if (entry === undefined) this.updateAtOwner();
-    else this.askAll(entry, this.holders);
-  }
-
-  private nextRound(): void {
-    const { groups, takesHints, otherLayoutGroups } = this.plan;
-    this.round++;
-    this.tally = new WriteTally(groups, takesHints, otherLayoutGroups);
-    this.reasons.clear();
-    this.restarts.cancel();
-    this.awaited = 0;
-    this.hintedHandoff = undefined;
-  }
-
   /** Writes a new value that does not depend on the present one. */
-  stampAndSend(aboveUs: number): void {
+  begin(): void {
+    const { request, repeated, place, plan } = this;
+    if (repeated?.mayBeSecond !== true) this.stampAndSend(highestTimeUs(request.context));
+    else repeated.readFirst(place.owners.length, plan.required, (verdict) => this.obey(verdict));
+  }
+
+  private stampAndSend(aboveUs: number): void {
     const lattice = this.parts.latticeOf(this.request.bucket);
     // The age is taken before the clock ticks, so that the entry never seems younger than it is.
     const createdAtUs = this.parts.entryAges.nowUs();
@@ -192,151 +154,14 @@ class WritePath {
     else onStamp(stamp);
   }
 
-  /**
-   * Another attempt may have made this write already. So this one reads first, and writes only if there is no value
-   * from after the beginning of the client's call.
-   */
-  readAndWrite(attempt: Attempt): void {
-    const { parts, request, calls } = this;
-    const { owners } = this.place;
-    const { bucket, key, sort, context } = request;
-    const level = readLevelBefore(request.level, owners.length);
-    const deadlineMs = calls.remainingMs * READ_SHARE;
-    const reading = { bucket, key, sort, level, deadlineMs, hedge: DEFAULT_HEDGE, readRepair: true };
-    const seenUs = highestTimeUs(context);
-    parts.meter.count("murmur_writes_repeated_total");
-    readState(parts, reading, (found) => {
-      if (calls.isFinished) return;
-      // A level below a majority goes on without one.
-      if (!found.ok && this.plan.required >= quorumOf(owners.length)) {
-        return this.fail(found.failure.kind, `this write was repeated, and must read first: ${found.failure.detail}`);
-      }
-      this.hasRead = found.ok;
-      const last = found.ok ? parts.latticeOf(bucket).lastStamp(found.state) : undefined;
-      const onAge = (age: Age) => {
-        if (age === "unknown") return this.fail("timeout", TOO_LATE);
-        if (!found.ok || last === undefined || age === "older") {
-          const begunUs = Math.floor(Math.min(attempt.begunUs, parts.hybridClock.nowMs() * 1000));
-          // Without a value, there may have been a later delete whose tombstone is collected: the entry counts as old.
-          // With one, it counts as old as its stamp, because feeds rely on values reaching a disk soon after that time.
-          const aboveUs = Math.max(begunUs, seenUs, last?.timeUs ?? 0);
-          return this.sendAbove(aboveUs, last === undefined ? begunUs : Math.min(aboveUs, parts.entryAges.nowUs()));
-        }
-        const below = { timeUs: Math.max(seenUs, last.timeUs - 1), actor: CLIENT };
-        this.newContext = contextUpTo(this.isSame(found.state) ? last : below);
-        this.answer();
-      };
-      if (!found.ok || last === undefined || last.timeUs <= seenUs) onAge("older");
-      else this.findAge(attempt, last.timeUs, found.replicas, onAge);
-    });
-  }
-
-  /**
-   * Finds out whether a value is older or newer than this write. It counts as newer only if the owners that were read
-   * agree that clocks were right; see repeated-write.ts.
-   */
-  private findAge(attempt: Attempt, timeUs: number, read: readonly ReplicaCall[], onAge: (age: Age) => void): void {
-    const { parts, request, calls, latestUs } = this;
-    const sinceUs = Math.min(attempt.begunUs, latestUs);
-    const age = ageOf(parts, request, latestUs, timeUs, parts.haveOwnersChangedSince(sinceUs));
-    if (age !== "newer") return onAge(age);
-    const asked = read.filter(
-      ({ node, role, state }) => state !== "failed" && role !== "late" && parts.canCheckClock(node),
-    );
-    const ask = ({ node }: ReplicaCall, onReply: OnReply<"clock-check">) =>
-      calls.send(node, { kind: "clock-check", sinceUs }, onReply);
-    each(asked, ask, (replies) => {
-      if (calls.isFinished) return;
-      const verdicts = replies.map((reply) => (reply?.kind === "clock-check-reply" ? reply.wereRight : undefined));
-      onAge(
-        verdicts.includes(undefined) ? "unknown" : ageOf(parts, request, latestUs, timeUs, verdicts.includes(false)),
-      );
-    });
-  }
-
-  /** Writes with a stamp right above this time. Writes that came in the meantime win over it. */
-  private sendAbove(aboveUs: number, createdAtUs: number): void {
-    const stamp = this.parts.hybridClock.stampAfter(aboveUs);
-    const lattice = this.parts.latticeOf(this.request.bucket);
-    this.send(lattice.mutate(lattice.bottom, { ...this.request, stamp }), stamp, createdAtUs);
-  }
-
-  /** Whether this state has the value of this write. If so, the client has seen it. */
-  private isSame(state: unknown): boolean {
-    const { op, bucket } = this.request;
-    const [content] = this.parts.latticeOf(bucket).view(state, this.parts.hybridClock.nowMs()).contents;
-    if (op.kind !== "put" || content === undefined) return op.kind === "delete" && content === undefined;
-    return content.contentType === op.contentType && equalBytes(content.value, op.value);
-  }
-
-  /** Makes a change with an id and a stamp of its own, on the state that a quorum has. */
-  private changeHere({ state, createdAtUs }: MergedState): void {
-    const { parts, request } = this;
-    const lattice = parts.latticeOf(request.bucket);
-    const stamp = ownStampOf(request);
-    assert(stamp !== undefined, "only a change with its own stamp is made here");
-    const change = { ...request, stamp };
-    const refusal = lattice.refusal(state, change, parts.limits);
-    if (refusal !== undefined) this.fail(refusal.kind, refusal.detail);
-    else this.send(lattice.mutate(state, change), stamp, createdAtUs);
-  }
-
   send(state: unknown, stamp: Stamp, createdAtUs: number): void {
     this.newContext = contextUpTo(stamp);
     this.losses.begin(stamp);
     const encoded = this.parts.latticeOf(this.request.bucket).encode(state);
-    this.askAll({ row: this.place.row, state: encoded, createdAtUs, ...this.seenByClient() }, this.holders);
+    this.sendToOwners({ row: this.place.row, state: encoded, createdAtUs, ...this.seenByClient() }, this.holders);
   }
 
-  /** Writes a change that depends on the present state: one owner makes it. */
-  updateAtOwner(): void {
-    const { restarts, place } = this;
-    let isOutOfStep = false;
-    this.update = new UpdatePath(this.parts, this.request, place.row, place.owners, this.calls, {
-      onUncounted: (node) => {
-        isOutOfStep ||= restarts.isOutOfStep(node);
-      },
-      onUpdated: (owner, updated) => this.onUpdated(owner, updated),
-      onRead: (found) => this.changeHere(found),
-      onNotUpdated: (kind, detail) => {
-        const mayPass = (kind === "unavailable" || kind === "failed") && (isOutOfStep || restarts.isOutdated);
-        if (mayPass && this.update?.mayHaveUpdated === false) restarts.soon();
-        else this.fail(kind, detail);
-      },
-    });
-    this.update.begin();
-  }
-
-  private onUpdated(owner: NodeId, updated: Updated): void {
-    const { state, createdAtUs, seen, isReady } = updated;
-    this.newContext = seen;
-    this.result = updated.status === "answered" ? { answers: updated.answers } : this.viewOf(state);
-    if (isReady) this.tally.onAcknowledged(owner);
-    else this.onUncounted(owner, NOT_READY, true);
-    const others = this.holders.filter(({ node }) => node !== owner);
-    const stamp = lastStampOf(seen);
-    if (stamp !== undefined) this.losses.begin(stamp);
-    this.askAll({ row: this.place.row, state, createdAtUs, ...this.seenByClient() }, others);
-    this.decide();
-  }
-
-  /** The new value, which an add or an edit returns to its client. */
-  private viewOf(state: Uint8Array): Result | undefined {
-    const { op, bucket, isMinimal } = this.request;
-    if (op.kind === "put" || op.kind === "delete") return undefined;
-    // The sum of a counter is cheap, and increments of other clients may share this write.
-    if (isMinimal === true && op.kind !== "add") return undefined;
-    const lattice = this.parts.latticeOf(bucket);
-    return { view: lattice.view(lattice.decode(state), this.parts.hybridClock.nowMs()) };
-  }
-
-  /** The last stamp that the client has read: owners use it to notice lost updates. */
-  private seenByClient(): Pick<Entry, "seen"> {
-    const { seen } = this.losses;
-    return seen === undefined ? {} : { seen };
-  }
-
-  private askAll(entry: Entry, owners: readonly Owner[]): void {
+  private sendToOwners(entry: Entry, owners: readonly Owner[]): void {
     const { round, parts } = this;
     this.wasSent = true;
     this.entry = entry;
@@ -351,17 +176,6 @@ class WritePath {
     this.hintedHandoff = new HintedHandoff(parts, this.calls, entry, this.hintHostFor(this.tally));
     this.hintedHandoff.keepForDown(owners);
     if (this.plan.takesHints) this.calls.after(parts.limits.hintAnyAfterMs, () => this.keepForSilent());
-  }
-
-  /** Counts hints in the tally of their own round: a late hint of the first round does not decide the second. */
-  private hintHostFor(tally: WriteTally): HintedHandoffHost {
-    return {
-      onHintAsked: () => tally.onHintAsked(),
-      onHint: (isKept) => {
-        tally.onHint(isKept);
-        if (tally === this.tally) this.decide();
-      },
-    };
   }
 
   private onReply(node: NodeId, reply: MergeReply | Refused | undefined): void {
@@ -393,46 +207,28 @@ class WritePath {
       this.fail(this.hasFullDisk() ? "disk-full" : "failed");
   }
 
-  private onSuperseded(by: Stamp | undefined): void {
-    this.parts.meter.count("murmur_superseded_writes_total");
-    this.parts.hybridClock.observe(by);
-    this.supersededByUs = Math.max(this.supersededByUs, by?.timeUs ?? 0);
-  }
-
   /**
    * A superseded write is stamped again only now. The answers of a whole level include every write that was acknowledged
    * before this one began, so the new stamp is above all of them.
    */
   private onEnough(): void {
     // A write with its own stamp is meant to lose to later ones. An update has a stamp above all that a quorum had.
-    const { parts, request, supersededByUs } = this;
+    const { request, repeated, supersededByUs } = this;
     const isFinal = this.isStampedAgain || ownStampOf(request) !== undefined || this.update !== undefined;
     if (supersededByUs === 0 || isFinal) return this.answer();
-    const isSecond = mayBeSecond(parts, request);
-    const age = isSecond ? ageOf(parts, request, this.latestUs, supersededByUs) : "older";
-    if (age === "newer" && this.hasRead) return this.answer();
-    // The newer value may be at one owner alone, and hide an earlier write that is above this one at the others.
-    if (age !== "older") return this.fail("timeout", TOO_LATE);
+    const verdict = repeated?.mayBeSecond === true ? repeated.onSuperseded(supersededByUs) : undefined;
+    if (verdict !== undefined && verdict.kind !== "write") return this.obey(verdict);
     this.isStampedAgain = true;
     this.nextRound();
-    if (isSecond) this.sendAbove(supersededByUs, this.parts.entryAges.nowUs());
+    if (verdict !== undefined) this.obey(verdict);
     else this.stampAndSend(supersededByUs);
   }
 
-  private onUncounted(node: NodeId, reason: string, isStored: boolean): void {
-    this.calls.setState(node, isStored ? "same" : "failed");
-    this.reasons.set(node, reason);
-    if (isStored) {
-      this.parts.meter.count("murmur_uncounted_answers_total");
-      this.tally.onStoredNotReady();
-    }
-    this.tally.onRefused(node);
-    this.restarts.onUncounted(node);
-  }
-
-  /** At ANY, if no answer comes soon, this node keeps hints for all silent owners. */
-  private keepForSilent(): void {
-    for (const { node } of this.holders) if (!this.calls.hasAnswered(node)) this.hintedHandoff?.keepHere(node);
+  private answer(): void {
+    this.finish(true);
+    if (this.tally.isWithoutOwner) this.parts.meter.count("murmur_any_by_hints_total");
+    assert(this.newContext !== undefined, "an acknowledged write has a stamp");
+    this.done({ ok: true, context: this.newContext, ...this.result, replicas: this.calls.report() });
   }
 
   /** Ends the client's wait. The state is kept in memory for owners that are still silent, if there is room. */
@@ -442,20 +238,6 @@ class WritePath {
     if (this.awaited === 0 || this.hintedHandoff === undefined) return;
     if (this.parts.pendingHintBytes.enter(this.stateBytes)) this.pendingBytes = this.stateBytes;
     else this.hintedHandoff = undefined;
-  }
-
-  /** Frees the state that was kept for hints, because all owners have answered or their time is over. */
-  private releaseHint(): void {
-    this.parts.pendingHintBytes.leave(this.pendingBytes);
-    this.pendingBytes = 0;
-    this.hintedHandoff = undefined;
-  }
-
-  private answer(): void {
-    this.finish(true);
-    if (this.tally.isWithoutOwner) this.parts.meter.count("murmur_any_by_hints_total");
-    assert(this.newContext !== undefined, "an acknowledged write has a stamp");
-    this.done({ ok: true, context: this.newContext, ...this.result, replicas: this.calls.report() });
   }
 
   private fail(kind: FailureKind, detail?: string): void {
@@ -486,6 +268,146 @@ class WritePath {
   private hasFullDisk(): boolean {
     return [...this.reasons.values()].includes("disk-full");
   }
+
+  /** All owners that get the write: while the key moves, those of both layouts. */
+  private get holders(): readonly Owner[] {
+    const { owners, otherLayoutOwners } = this.place;
+    if (otherLayoutOwners === undefined) return owners;
+    return [...owners, ...otherLayoutOwners.filter((other) => !owners.some(({ node }) => node === other.node))];
+  }
+
+  /** The last stamp that the client has read: owners use it to notice lost updates. */
+  private seenByClient(): Pick<Entry, "seen"> {
+    const { seen } = this.losses;
+    return seen === undefined ? {} : { seen };
+  }
+
+  private onSuperseded(by: Stamp | undefined): void {
+    this.parts.meter.count("murmur_superseded_writes_total");
+    this.parts.hybridClock.observe(by);
+    this.supersededByUs = Math.max(this.supersededByUs, by?.timeUs ?? 0);
+  }
+
+  private onUncounted(node: NodeId, reason: string, isStored: boolean): void {
+    this.calls.setState(node, isStored ? "same" : "failed");
+    this.reasons.set(node, reason);
+    if (isStored) {
+      this.parts.meter.count("murmur_uncounted_answers_total");
+      this.tally.onStoredNotReady();
+    }
+    this.tally.onRefused(node);
+    this.restarts.onUncounted(node);
+  }
+
+  private nextRound(): void {
+    const { groups, takesHints, otherLayoutGroups } = this.plan;
+    this.round++;
+    this.tally = new WriteTally(groups, takesHints, otherLayoutGroups);
+    this.reasons.clear();
+    this.restarts.cancel();
+    this.awaited = 0;
+    this.hintedHandoff = undefined;
+  }
+
+  /**
+   * Plans the write anew after a change of the topology. The same state goes to the present owners, since merging it
+   * twice does no harm. An update that nobody made is asked for anew.
+   */
+  private planAgain(): void {
+    const { parts, entry } = this;
+    this.place = locateRow(parts, this.place.row);
+    const plan = planFor(this.request.level, this.place.owners, hereOf(parts), this.place.otherLayoutOwners);
+    if (!plan.ok) return this.fail(entry === undefined ? plan.kind : "failed", plan.detail);
+    this.plan = plan;
+    this.nextRound();
+    if (entry === undefined) this.updateAtOwner();
+    else this.sendToOwners(entry, this.holders);
+  }
+
+  /** Counts hints in the tally of their own round: a late hint of the first round does not decide the second. */
+  private hintHostFor(tally: WriteTally): HintedHandoffHost {
+    return {
+      onHintAsked: () => tally.onHintAsked(),
+      onHint: (isKept) => {
+        tally.onHint(isKept);
+        if (tally === this.tally) this.decide();
+      },
+    };
+  }
+
+  /** At ANY, if no answer comes soon, this node keeps hints for all silent owners. */
+  private keepForSilent(): void {
+    for (const { node } of this.holders) if (!this.calls.hasAnswered(node)) this.hintedHandoff?.keepHere(node);
+  }
+
+  /** Frees the state that was kept for hints, because all owners have answered or their time is over. */
+  private releaseHint(): void {
+    this.parts.pendingHintBytes.leave(this.pendingBytes);
+    this.pendingBytes = 0;
+    this.hintedHandoff = undefined;
+  }
+
+  /** Does what was decided about a write that its client may have sent before (repeated-write.ts). */
+  private obey(verdict: Verdict): void {
+    if (verdict.kind === "refuse") return this.fail(verdict.failure, verdict.detail);
+    if (verdict.kind === "write") return this.send(verdict.state, verdict.stamp, verdict.createdAtUs);
+    this.newContext = verdict.context ?? this.newContext;
+    this.answer();
+  }
+
+  /** Writes a change that depends on the present state: one owner makes it. */
+  updateAtOwner(): void {
+    const { restarts, place } = this;
+    let isOutOfStep = false;
+    this.update = new UpdatePath(this.parts, this.request, place.row, place.owners, this.calls, {
+      onUncounted: (node) => {
+        isOutOfStep ||= restarts.isOutOfStep(node);
+      },
+      onUpdated: (owner, updated) => this.onUpdated(owner, updated),
+      onRead: (found) => this.changeHere(found),
+      onNotUpdated: (kind, detail) => {
+        const mayPass = (kind === "unavailable" || kind === "failed") && (isOutOfStep || restarts.isOutdated);
+        if (mayPass && this.update?.mayHaveUpdated === false) restarts.soon();
+        else this.fail(kind, detail);
+      },
+    });
+    this.update.begin();
+  }
+
+  private onUpdated(owner: NodeId, updated: Updated): void {
+    const { state, createdAtUs, seen, isReady } = updated;
+    this.newContext = seen;
+    this.result = updated.status === "answered" ? { answers: updated.answers } : this.viewOf(state);
+    if (isReady) this.tally.onAcknowledged(owner);
+    else this.onUncounted(owner, NOT_READY, true);
+    const others = this.holders.filter(({ node }) => node !== owner);
+    const stamp = lastStampOf(seen);
+    if (stamp !== undefined) this.losses.begin(stamp);
+    this.sendToOwners({ row: this.place.row, state, createdAtUs, ...this.seenByClient() }, others);
+    this.decide();
+  }
+
+  /** The new value, which an add or an edit returns to its client. */
+  private viewOf(state: Uint8Array): Result | undefined {
+    const { op, bucket, isMinimal } = this.request;
+    if (op.kind === "put" || op.kind === "delete") return undefined;
+    // The sum of a counter is cheap, and increments of other clients may share this write.
+    if (isMinimal === true && op.kind !== "add") return undefined;
+    const lattice = this.parts.latticeOf(bucket);
+    return { view: lattice.view(lattice.decode(state), this.parts.hybridClock.nowMs()) };
+  }
+
+  /** Makes a change with an id and a stamp of its own, on the state that a quorum has. */
+  private changeHere({ state, createdAtUs }: MergedState): void {
+    const { parts, request } = this;
+    const lattice = parts.latticeOf(request.bucket);
+    const stamp = ownStampOf(request);
+    assert(stamp !== undefined, "only a change with its own stamp is made here");
+    const change = { ...request, stamp };
+    const refusal = lattice.refusal(state, change, parts.limits);
+    if (refusal !== undefined) this.fail(refusal.kind, refusal.detail);
+    else this.send(lattice.mutate(state, change), stamp, createdAtUs);
+  }
 }
 
 /** Why an answer does not count toward the level; undefined when it does. */
@@ -497,9 +419,6 @@ function whyNotCounted(result: MergeResult | undefined, reply: MergeReply | Refu
 }
 
 const NOT_READY = "is rebuilding";
-const TOO_LATE = "this request came late or a clock was set, and the value that is there may be newer: send it again";
-/** A repeated write reads first. This share of its time is for the read, and the rest for the write. */
-const READ_SHARE = 0.5;
 
 export function cannotStamp(self: NodeId): string {
   return `${self} cannot give this write a timestamp, because its disk is full or has failed; free space there, or use another node`;
