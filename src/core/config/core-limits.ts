@@ -194,7 +194,7 @@ export const CORE_LIMITS = {
     256,
     1,
     10_000,
-    "the most requests for changes that a node serves or lets wait at once; further ones are refused",
+    "the most requests for changes that a node lets wait at once, and the most without `wait` that it serves; further ones are refused",
   ),
 
   // Timestamps.

@@ -33,10 +33,10 @@ export interface Changed {
 }
 
 export interface Delivery {
-  /** What has been read. At most one of these is a cleared range. */
+  /** What has been read, in the order of the journals. */
   readonly changed: readonly Changed[];
-  /** The position in each journal up to which all entries are covered by `changed`. */
-  readonly positions: ReadonlyMap<NodeId, number>;
+  /** The position in each journal up to which all entries are covered by the first `count` of `changed`. */
+  positionsAfter(count: number): ReadonlyMap<NodeId, number>;
   /** Why a read has failed, if one has. Its entries, and those behind them, are left for a later page. */
   readonly failure: Failure | undefined;
 }
@@ -68,15 +68,26 @@ export function deliver(
       if (outcome.ok) (unread[index] as Changed).view = outcome.view;
       else failure ??= outcome.failure;
     }
-    const delivered = new Set<Changed>();
-    const positions = new Map<NodeId, number>();
-    for (const [node, { items, reached }] of round.pages) {
+    const covered = [...round.pages.values()].flatMap(({ items }) => {
       const open = items.findIndex((item) => byItem.get(item)?.view === undefined);
-      for (const item of open < 0 ? items : items.slice(0, open)) delivered.add(byItem.get(item) as Changed);
-      positions.set(node, items[open]?.before ?? reached);
-    }
-    done({ changed: chosen.filter((changed) => delivered.has(changed)), positions, failure });
+      return open < 0 ? items : items.slice(0, open);
+    });
+    const changed = [...new Set(covered.sort(byPosition).map((item) => byItem.get(item) as Changed))];
+    done({ changed, positionsAfter: (count) => positionsOf(round, byItem, new Set(changed.slice(0, count))), failure });
   });
+}
+
+function positionsOf(
+  { pages }: Round,
+  byItem: Map<JournalItem, Changed>,
+  delivered: Set<Changed>,
+): Map<NodeId, number> {
+  const isOpen = (item: JournalItem) => !delivered.has(byItem.get(item) as Changed);
+  return new Map([...pages].map(([node, { items, reached }]) => [node, items.find(isOpen)?.before ?? reached]));
+}
+
+function byPosition(a: JournalItem, b: JournalItem): number {
+  return a.position - b.position;
 }
 
 /** A single key, which is the usual page of a reader that keeps up, needs no batch. */
@@ -124,18 +135,15 @@ function joinClears(row: Changed, clears: ClearItem[], byItem: Map<JournalItem, 
  */
 function choose({ pages }: Round, byItem: Map<JournalItem, Changed>, countMax: number, bytesMax: number): Changed[] {
   const cut = Math.min(...[...pages.values()].flatMap(({ reached, head }) => (reached < head ? reached : [])));
-  const items = [...byItem.keys()].filter(({ position }) => position <= cut).sort((a, b) => a.position - b.position);
+  const items = [...byItem.keys()].filter(({ position }) => position <= cut).sort(byPosition);
   const chosen = new Set<Changed>();
   let bytes = 0;
-  let hasClear = false;
   for (const item of items) {
     const changed = byItem.get(item) as Changed;
     if (chosen.has(changed)) continue;
-    // The cursor has room for the survivors of one cleared range.
-    if (chosen.size >= countMax || bytes >= bytesMax || (hasClear && changed.cleared !== undefined)) break;
+    if (chosen.size >= countMax || bytes >= bytesMax) break;
     chosen.add(changed);
     bytes += item.present?.state?.length ?? 0;
-    hasClear ||= changed.cleared !== undefined;
   }
   return [...chosen];
 }

@@ -7,9 +7,8 @@
  * and the first that does begins the next round.
  */
 
-import { equalBytes, NO_BYTES } from "../../util/bytes.js";
+import { NO_BYTES } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
-import { BEHIND_ALL_SORTS } from "../crdt/clear-mark.js";
 import type { Cancel, NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import type { Ring } from "../ring/ring.js";
@@ -36,7 +35,7 @@ import {
   textOfCursor,
 } from "./feed-cursor.js";
 import { type Delivery, deliver } from "./feed-page.js";
-import { range } from "./range.js";
+import { type FillRequest, PageFiller, readSurvivors } from "./feed-survivors.js";
 
 interface FeedParts {
   /** The coordinators for the reads of keys, and for those of ranges. */
@@ -60,7 +59,8 @@ const START_AGAIN = "read all keys, and follow the feed from a new cursor that w
 export class Feeds {
   /** The requests that run or wait, by their numbers. The lowest free number is used again. */
   private readonly readers: (Reader | undefined)[] = [];
-  private count = 0;
+  /** The requests that may wait are counted apart from the others, so that they never crowd those out. */
+  private readonly counts = { waiting: 0, prompt: 0 };
   /**
    * The nodes for which rounds do not wait. A short wait for all nodes would not do instead: while writes go on, a node
    * that is merely far away would never be read.
@@ -78,8 +78,13 @@ export class Feeds {
       if (outcome.ok) meter.count("murmur_feed_changes_total", undefined, outcome.changes.length);
       done(outcome);
     };
-    if (this.count >= limits.feedReadersPendingMax) {
-      const detail = `this node serves ${this.count} readers of feeds already (feedReadersPendingMax): ask another node, or let fewer readers share a feed`;
+    const kind = request.waitMs > 0 && request.after !== undefined ? "waiting" : "prompt";
+    const count = (added: number) => {
+      this.counts[kind] += added;
+      meter.gauge("murmur_feed_readers", this.counts.waiting + this.counts.prompt);
+    };
+    if (this.counts[kind] >= limits.feedReadersPendingMax) {
+      const detail = `this node serves ${this.counts[kind]} readers of feeds already (feedReadersPendingMax): ask another node, or let fewer readers share a feed`;
       answer(refused("too-many-readers", detail));
       return () => {};
     }
@@ -87,11 +92,11 @@ export class Feeds {
     const number = free < 0 ? this.readers.length : free;
     const reader = new Reader(this.parts, this.stalled, request, number, (outcome) => {
       this.readers[number] = undefined;
-      meter.gauge("murmur_feed_readers", --this.count);
+      count(-1);
       answer(outcome);
     });
     this.readers[number] = reader;
-    meter.gauge("murmur_feed_readers", ++this.count);
+    count(1);
     reader.begin();
     return () => reader.waitNoLonger();
   }
@@ -104,7 +109,7 @@ export class Feeds {
 /** One request for a page. `cursor` always covers exactly `changes`, so the page can be answered after any step. */
 class Reader {
   private readonly filter: KeyFilter;
-  private readonly changes: FeedChange[] = [];
+  private changes: readonly FeedChange[] = [];
   private cursor: Cursor | undefined;
   private limit: number;
   private hasMore = false;
@@ -171,7 +176,7 @@ class Reader {
     // The mark is taken from this node's clock.
     const refusal = refusalOf(many, { bucket, level: "QUORUM" }, many.stampRefusal());
     if (refusal !== undefined) return this.fail(refusal);
-    if (cursor?.survivors !== undefined) return this.readSurvivors(cursor, cursor.survivors);
+    if (cursor?.survivors !== undefined) return this.continueSurvivors(cursor, cursor.survivors);
     const begunUs = many.entryAges.nowUs();
     const markUs = cursor?.mark.timeUs ?? begunUs;
     const itemsMax = cursor === undefined ? 0 : this.limit;
@@ -234,7 +239,7 @@ class Reader {
       if (this.isDone) return;
       const failure = delivery.failure ?? cutOff;
       if (delivery.changed.length > 0 || failure === undefined) {
-        this.onDelivered(advanced(cursor, round, delivery.positions), round, delivery);
+        this.onDelivered(cursor, round, delivery);
       } else if (failure.kind === "too-large" && this.limit > 1) {
         // The values were too large together, and the first of them was among those left out.
         this.limit = 1;
@@ -243,50 +248,34 @@ class Reader {
     });
   }
 
-  private onDelivered(moved: Cursor, round: Round, { changed, positions }: Delivery): void {
-    let survivors: Cursor["survivors"];
-    for (const { key, sort, cleared, view } of changed) {
-      if (cleared !== undefined) survivors = { key, range: cleared };
-      else if (view !== undefined)
-        this.changes.push({ kind: "state", key, sort: sort.length > 0 ? sort : undefined, view });
-    }
-    const cursor = settled({ ...moved, survivors });
-    this.cursor = cursor;
-    this.hasMore = [...round.pages].some(([node, { head }]) => (positions.get(node) as number) < head);
-    this.parts.many.meter.time("murmur_feed_round_seconds", this.time.elapsedMs);
-    if (survivors !== undefined) {
-      const { from, to } = survivors.range;
-      this.changes.push({
-        kind: "clear",
-        key: survivors.key,
-        from,
-        to: equalBytes(to, BEHIND_ALL_SORTS) ? undefined : to,
-      });
-      this.readSurvivors(cursor, survivors);
-    } else this.goOn(cursor, [...round.pages.keys()]);
+  private onDelivered(cursor: Cursor, round: Round, { changed, positionsAfter }: Delivery): void {
+    new PageFiller(this.parts.lists, this.fillRequest(), changed, ({ changes, count, survivors }) => {
+      if (this.isDone) return;
+      const positions = positionsAfter(count);
+      this.changes = changes;
+      this.cursor = settled({ ...advanced(cursor, round, positions), survivors });
+      this.hasMore = [...round.pages].some(([node, { head }]) => (positions.get(node) as number) < head);
+      this.parts.many.meter.time("murmur_feed_round_seconds", this.time.elapsedMs);
+      this.goOn(this.cursor, [...round.pages.keys()]);
+    }).fill();
   }
 
-  /** Reads the next cells of a cleared range. They may have been delivered before the clear, which has removed them. */
-  private readSurvivors(cursor: Cursor, { key, range: { from, to } }: NonNullable<Cursor["survivors"]>): void {
-    const { bucket, limit, hedge } = this.request;
-    const cellsMax = limit - this.changes.length;
-    if (cellsMax === 0) return this.answer();
-    const bounds = {
-      key,
-      from: from.length > 0 ? from : undefined,
-      to: equalBytes(to, BEHIND_ALL_SORTS) ? undefined : to,
-    };
-    const how = { level: "QUORUM", deadlineMs: this.readingMs, hedge, readRepair: true } as const;
-    range(this.parts.lists, { bucket, ...bounds, cellsMax, ...how }, (outcome) => {
+  /** Reads the next cells of the cleared range with which the page before has ended. */
+  private continueSurvivors(cursor: Cursor, survivors: NonNullable<Cursor["survivors"]>): void {
+    readSurvivors(this.parts.lists, this.fillRequest(), survivors, (outcome) => {
       if (this.isDone) return;
       if (!outcome.ok) return this.fail(outcome.failure);
-      for (const { sort, view } of outcome.cells) this.changes.push({ kind: "state", key, sort, view });
-      const survivors = outcome.next && { key, range: { from: outcome.next, to } };
-      this.cursor = settled({ ...cursor, survivors });
-      // The journals have not been looked at if the round began with the survivors.
-      this.hasMore ||= this.changes.every(({ kind }) => kind !== "clear");
+      this.changes = outcome.cells;
+      this.cursor = settled({ ...cursor, survivors: outcome.rest });
+      // The journals have not been looked at.
+      this.hasMore = true;
       this.goOn(this.cursor, []);
     });
+  }
+
+  private fillRequest(): FillRequest {
+    const { bucket, limit, hedge } = this.request;
+    return { bucket, limit, hedge, time: new RequestTime(this.parts.many.clock, this.readingMs) };
   }
 
   /** After a round: answers, begins the next one, or waits until one of these nodes has entries. */
@@ -330,10 +319,8 @@ class Reader {
     this.finish({ ok: true, changes, next, markMs: Math.floor(cursor.mark.timeUs / 1000), hasMore });
   }
 
-  /** Fails, unless there are changes already: then the reader gets those, and meets the failure with its next request. */
   private fail(failure: Failure): void {
-    if (this.changes.length > 0) this.answer();
-    else this.finish({ ok: false, failure });
+    this.finish({ ok: false, failure });
   }
 
   private expire(reason: string): void {

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { isMarkState } from "../../../src/core/crdt/clear-mark.js";
 import { ALL_JOURNALS } from "../../../src/core/replica/journal.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
-import { NO_BYTES } from "../../../src/util/bytes.js";
+import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { CARRIER_MS, FeedCluster, Follower, isBackground, put } from "./feed-cluster.js";
 
 const ROW = { bucket: "row" };
@@ -96,4 +96,33 @@ test("several cleared ranges that reach a disk in one commit are all delivered",
   cluster.replaceDisks();
   assert.ok(!reader.catchUp().includes("cursor-expired"));
   assert.equal(cellsOf(reader), "acegh");
+});
+
+test("a page carries many clears with their survivors, and each entry is read once", () => {
+  const cluster = new FeedCluster({ types: [ROW.bucket] });
+  const reader = new Follower(cluster, ROW);
+  const all = { ...ROW, level: "ALL", deadlineMs: 2000 } as const;
+  for (let row = 0; row < 40; row++) {
+    assert.ok(cluster.clear("n1", { ...all, key: utf8(`k${row}`), from: undefined, to: undefined }).ok);
+    cluster.change(`k${row}/a`, put("1"), all);
+  }
+  assert.equal(reader.page({ limit: 1000 }).filter((change) => change.includes("cleared")).length, 40);
+  assert.equal(reader.mirror.size, 40);
+  assert.deepEqual(reader.catchUp(), []);
+  assert.equal(cluster.counted("murmur_feed_entries_read_total"), 3 * 80);
+});
+
+test("pages of any size end among clears that overlap and their survivors, and miss none", () => {
+  const { cluster, reader } = setUp();
+  const [before, cells] = [reader.cursor, [...reader.mirror]];
+  for (const [from, to] of ["ac", "be", "ef", "gi"]) cluster.clearCells(from, to);
+  for (const sort of "bcdg") cluster.change(`k/${sort}`, put("2"), { ...ROW, level: "ALL" });
+  for (let limit = 1; limit <= 14; limit++) {
+    reader.cursor = before;
+    for (const [name, value] of cells) reader.mirror.set(name, value);
+    const changes = Array.from({ length: 20 }, () => reader.page({ limit }));
+    assert.ok(changes.every(({ length }) => length <= limit));
+    assert.match(changes.flat().join(), /a\.\.c,k\/b=2,.*b\.\.e,k\/b=2,k\/c=2,k\/d=2,.*e\.\.f,.*g\.\.i,k\/g=2/);
+    assert.equal(cellsOf(reader), "bcdfg", `with a limit of ${limit}`);
+  }
 });

@@ -123,9 +123,13 @@ test("a node refuses too many readers, texts that are no cursors of the bucket, 
   assert.equal(kindOf(reader.ask({ bucket: "other", after: undefined })), "no-feed");
   const [first] = [reader.begin({ waitMs: 5000 }), reader.begin({ waitMs: 5000 })];
   cluster.run(100);
+  assert.equal(kindOf(reader.ask({ waitMs: 10 })), "too-many-readers");
+  assert.equal(kindOf(reader.ask()), true, "those that wait crowd out none that does not");
+  reader.begin();
+  reader.begin();
   assert.equal(kindOf(reader.ask()), "too-many-readers");
   first?.endWait();
-  assert.equal(kindOf(reader.ask()), true);
+  assert.equal(kindOf(reader.ask({ waitMs: 10 })), true);
 });
 
 test("values that are too large for one page come on several", () => {

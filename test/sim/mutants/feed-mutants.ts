@@ -181,7 +181,7 @@ export const FEED_MUTANTS: readonly LayoutMutant[] = [
   {
     name: "feed-without-survivors",
     defect: "a clear is not followed by the cells that survive it",
-    edits: [{ file: "core/coordinator/feed.js", find: "of outcome.cells)", replace: "of [])" }],
+    edits: [{ file: "core/coordinator/feed-survivors.js", find: "of outcome.cells)", replace: "of [])" }],
     killedBy: [CLEARS, "survivors follow a clear"],
   },
   {
