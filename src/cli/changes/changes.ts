@@ -6,6 +6,7 @@
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ChangeJson, ChangePageJson } from "../../server/http/feed/change-json.js";
+import { PageGrowth } from "../../util/page-growth.js";
 import { checkBucket } from "../arguments.js";
 import { type Cluster, type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
@@ -54,6 +55,7 @@ export async function printChanges(bucket: string, options: ChangesOptions): Pro
 }
 
 class PageReader {
+  private readonly growth = new PageGrowth();
   private isStopped = false;
   private hasReachedCluster = false;
 
@@ -71,7 +73,9 @@ class PageReader {
   async read(after: string): Promise<ChangePageJson | undefined> {
     for (let attempt = 1; !this.isStopped; attempt++) {
       try {
-        return await this.ask(after);
+        const page = await this.ask(after);
+        this.growth.onPage(page);
+        return page;
       } catch (error) {
         if (!(error instanceof CommandFailure)) throw error;
         const isOutage = error.exitCode === EXIT.levelNotMet || error.exitCode === EXIT.unreachable;
@@ -85,7 +89,7 @@ class PageReader {
 
   private async ask(after: string): Promise<ChangePageJson> {
     const { prefix, key, follow, reset } = this.options;
-    const query = { after, prefix, key, limit: "1000", wait: follow ? `${WAIT_MS}ms` : undefined };
+    const query = { after, prefix, key, limit: String(this.growth.limit), wait: follow ? `${WAIT_MS}ms` : undefined };
     const answer = await this.cluster.ask({ method: "GET", path: `/v1/buckets/${this.bucket}/changes`, query });
     this.hasReachedCluster = true;
     if (answer.status === 200) return jsonOf(answer) as ChangePageJson;
