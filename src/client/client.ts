@@ -31,7 +31,7 @@ import { learnNow } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
-import { Watches } from "./feed/watch.js";
+import { Watches } from "./feed/shared-reader.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
 import { Locks } from "./locks.js";
 import { publish } from "./messaging/publish.js";
@@ -209,6 +209,7 @@ export class MurmurClient {
       ...this.admission(() => this.isClosed),
       locks: new Locks(world),
       watches: new Watches(),
+      feedAdmission: { ...this.admission(() => this.isClosed), retries: new TokenBucket(limits.retryTokensMax) },
       lockAdmission: this.admission(() => this.isDisconnected),
     };
     this.subscriptions = new Subscriptions(this.shared);
@@ -320,7 +321,7 @@ export class MurmurClient {
   async close(): Promise<void> {
     this.isClosed = true;
     this.subscriptions.close();
-    for (const operation of [...this.shared.underWay]) operation.close();
+    for (const operation of [...this.shared.underWay, ...this.shared.feedAdmission.underWay]) operation.close();
     const givenBack = this.isDisconnected ? undefined : this.shared.locks.close();
     if (givenBack !== undefined) await givenBack;
     this.disconnect();

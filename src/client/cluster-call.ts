@@ -21,6 +21,7 @@ export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | 
   readonly headers?: readonly string[];
   readonly isWrite: boolean;
   readonly isSmallPage?: HttpRequest["isSmallPage"];
+  readonly isForFeed?: HttpRequest["isForFeed"];
   /** Whether the query has a parameter that came with release 0.3.0. A node that refuses it is passed over. */
   readonly hasNewParameter?: boolean;
   /** Why a part of the request is to be sent again; undefined: the answer is final. Default: each answer of 200 is. */
@@ -47,6 +48,7 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
         headers: [...headers, ...ofBody],
         body,
         isSmallPage: call.isSmallPage,
+        isForFeed: call.isForFeed,
       };
     };
     const take: Call["take"] = ({ status, body }, from, isUnknown) => {
@@ -58,7 +60,8 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
       return refusal ?? true;
     };
     const what = { kind: "bulk", isWrite, owners, mayHedge: false, isIdempotent, clock, waitsUntilMs } as const;
-    begin(shared, { ...what, request, take, onFailed }, bounds);
+    const parts = call.isForFeed ? { ...shared, ...shared.feedAdmission } : shared;
+    begin(parts, { ...what, request, take, onFailed }, bounds);
   });
 }
 

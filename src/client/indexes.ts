@@ -2,12 +2,14 @@
  * The class behind `bucket.index(name)`: queries of a secondary index, page by page.
  */
 import { hedgeOf, levelOf } from "./arguments.js";
+import { closable } from "./closable.js";
 import { askAny } from "./cluster-call.js";
 import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import type { FindOptions, Found, FoundPage, Index } from "./index-types.js";
 import { kindOf } from "./json.js";
 import { badAnswer, checkLimit, checkTexts, isSmallLimit, queryOf, untilAborted } from "./listing.js";
 import { checkOptions } from "./option-checks.js";
+import type { Abort } from "./options.js";
 import type { ClientParts } from "./shared.js";
 import { type Base64Value, contentsOf } from "./values.js";
 
@@ -32,25 +34,33 @@ export class ClientIndex<Value> implements Index<Value> {
 
   async find(options: FindOptions = {}): Promise<FoundPage<Value>> {
     checkFindOptions(options);
-    return await this.page(options, options.after);
+    return await this.page(options, options.after, options.signal);
   }
 
-  async *each(options: FindOptions = {}): AsyncGenerator<Found<Value>, void, undefined> {
+  each(options: FindOptions = {}): AsyncGenerator<Found<Value>, void, undefined> {
+    return closable(options, (signal) => this.allPages(options, signal));
+  }
+
+  private async *allPages(options: FindOptions, signal: Abort): AsyncGenerator<Found<Value>, void, undefined> {
     checkFindOptions(options);
     let { after } = options;
     do {
-      const { items, next } = await this.page(options, after);
-      yield* untilAborted(items, options.signal);
+      const { items, next } = await this.page(options, after, signal);
+      yield* untilAborted(items, signal);
       after = next;
     } while (after !== undefined);
   }
 
-  private async page(options: FindOptions, after: string | undefined): Promise<FoundPage<Value>> {
+  private async page(
+    options: FindOptions,
+    after: string | undefined,
+    signal: Abort | undefined,
+  ): Promise<FoundPage<Value>> {
     const { shared, bucket } = this;
     const query = queryTextOf(options, after, levelOf("r", options, shared.levels));
     const path = (timeoutMs: number) => `/v1/buckets/${bucket}/indexes/${this.name}?${query}&timeout=${timeoutMs}ms`;
     const call = { method: "GET", path, isWrite: false, isSmallPage: isSmallLimit(options.limit) } as const;
-    const { json, from } = await askAny(shared, call, options).catch(explained);
+    const { json, from } = await askAny(shared, call, { timeoutMs: options.timeoutMs, signal }).catch(explained);
     const answer = json as { items?: readonly ItemAnswer[]; next?: string | null };
     if (!Array.isArray(answer.items)) throw badAnswer("a page of a query", from.url, false);
     const items = answer.items.map(foundOf<Value>);

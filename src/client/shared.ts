@@ -7,7 +7,7 @@ import type { TransientSet } from "../util/transient-map.js";
 import type { Levels } from "./arguments.js";
 import type { ClusterClock } from "./cluster-clock.js";
 import type { Contexts } from "./contexts.js";
-import type { Watches } from "./feed/watch.js";
+import type { Watches } from "./feed/shared-reader.js";
 import type { ClientLimits } from "./limits.js";
 import type { Locks } from "./locks.js";
 import type { NodeLimits } from "./node-limits.js";
@@ -46,6 +46,8 @@ export interface ClientParts extends Admission {
   readonly mayHedge: boolean;
   readonly locks: Locks;
   readonly watches: Watches;
+  /** Feeds and watches wait and retry without end, so they use up neither the places nor the retries of other calls. */
+  readonly feedAdmission: Admission & Pick<ClientParts, "retries">;
   /** Locks have an admission of their own, so other calls do not crowd out a renewal, and a client that closes can give locks back. */
   readonly lockAdmission: Admission;
 }

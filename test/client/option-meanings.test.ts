@@ -171,7 +171,11 @@ function answer({ method, path, body }: Asked, response: ServerResponse): true {
     const result = { status: 200, value: btoa('{"value":1}'), contentType: "application/json", context: CONTEXT };
     return reply(response, 200, { results: [...reads, ...writes].map(() => result) });
   }
-  if (path.endsWith("/changes")) return reply(response, 200, { changes: [], next: "cursor", hasMore: false });
+  if (path.endsWith("/changes")) {
+    // A limit shows only when the pages have grown.
+    const hasMore = cluster.node("n1").asked.length < 6;
+    return reply(response, 200, { changes: [{ kind: "reset" }], next: "cursor", hasMore });
+  }
   if (method === "GET" && path.endsWith("/k") && !path.includes("partitions")) {
     return problem(response, 404, "not-found", {}, headers);
   }

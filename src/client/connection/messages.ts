@@ -12,6 +12,8 @@ export interface HttpRequest {
   readonly body: Uint8Array | undefined;
   /** Whether it asks for a page of so few items that it may share the connection of the requests for single keys. */
   readonly isSmallPage?: boolean | undefined;
+  /** Whether a reader of a feed or a watch sends it. These have connections of their own. */
+  readonly isForFeed?: boolean | undefined;
 }
 
 export interface HttpAnswer {

@@ -35,6 +35,8 @@ export class Pool {
   private readonly bulkAgent: WatchfulAgent;
   /** Streams have connections of their own too, because they never give them back. */
   private readonly streamAgent: WatchfulAgent;
+  /** A reader of a feed holds a connection while it waits, so each gets one. The node limits the number of readers. */
+  private readonly feedAgent: WatchfulAgent;
   private readonly channel: Channel;
   private readonly address: { readonly host: string; readonly port: number };
   private readonly hostHeader: readonly string[];
@@ -58,6 +60,8 @@ export class Pool {
     this.agent = new WatchfulAgent(limits, onUnexpectedData, secureContext);
     this.bulkAgent = new WatchfulAgent(limits, onUnexpectedData, secureContext);
     this.streamAgent = new WatchfulAgent(limits, onUnexpectedData, secureContext);
+    this.feedAgent = new WatchfulAgent(limits, onUnexpectedData, secureContext);
+    this.feedAgent.maxSockets = Number.POSITIVE_INFINITY;
     this.channel = new Channel({ agent: this.agent, address: this.address, host, authorization, limits });
   }
 
@@ -70,7 +74,8 @@ export class Pool {
   sendBulk(question: HttpRequest, done: (outcome: HttpOutcome) => void): Sent {
     const framed = question.isSmallPage ? this.channel.send(question, done) : undefined;
     if (framed !== undefined) return framed;
-    return this.sendOverHttp(this.bulkAgent, { ...question, headers: [...BULK_HEADERS, ...question.headers] }, done);
+    const agent = question.isForFeed ? this.feedAgent : this.bulkAgent;
+    return this.sendOverHttp(agent, { ...question, headers: [...BULK_HEADERS, ...question.headers] }, done);
   }
 
   /** Begins a GET whose answer does not end. */
@@ -95,12 +100,14 @@ export class Pool {
     this.channel.retire();
     this.agent.retire();
     this.bulkAgent.retire();
+    this.feedAgent.retire();
   }
 
   destroy(): void {
     this.channel.destroy();
     this.agent.destroy();
     this.bulkAgent.destroy();
+    this.feedAgent.destroy();
     this.streamAgent.destroy();
   }
 }

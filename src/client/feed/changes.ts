@@ -2,7 +2,9 @@
  * `bucket.changes()`: reads the pages of a feed, drops duplicates, and gives each change a cursor that is safe to keep.
  */
 import { createHash } from "node:crypto";
+import { PageGrowth } from "../../util/page-growth.js";
 import { checkKey, checkText } from "../arguments.js";
+import { closable } from "../closable.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { type Circumstances, checkOptions } from "../option-checks.js";
 import type { ClientParts } from "../shared.js";
@@ -10,19 +12,33 @@ import { type Base64Value, plainOf, severalOf, siblingOf, singleOf } from "../va
 import { askForPage, type ChangeAnswer, type PageAnswer, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
 
-export async function* changesOf<Value>(
+export function changesOf<Value>(
   shared: ClientParts,
   bucket: string,
   options: ChangesOptions,
 ): AsyncGenerator<Change<Value>, void, undefined> {
-  checkChangesOptions(options);
+  return closable(options, (signal) => {
+    checkChangesOptions(options);
+    // Options may be an instance of a class, of which a spread would lack the getters.
+    const { after, prefix, key, limit, reset, follow, timeoutMs, merge, onError } = options;
+    return readChanges(shared, bucket, { after, prefix, key, limit, reset, follow, timeoutMs, merge, onError, signal });
+  });
+}
+
+async function* readChanges<Value>(
+  shared: ClientParts,
+  bucket: string,
+  options: ChangesOptions,
+): AsyncGenerator<Change<Value>, void, undefined> {
   const { signal, reset, follow } = options;
+  const growth = new PageGrowth(options.limit);
   const yielded = new YieldedStates();
   let after = options.after ?? "start";
   for (;;) {
+    const asked = { ...options, limit: growth.limit };
     let page: PageAnswer;
     try {
-      page = await throughOutages(shared, bucket, options, () => askForPage(shared, bucket, after, options));
+      page = await throughOutages(shared, bucket, options, () => askForPage(shared, bucket, after, asked));
     } catch (error) {
       if (!isExpiry(error) || reset === false) throw error;
       after = "start";
@@ -38,6 +54,7 @@ export async function* changesOf<Value>(
       yield Object.assign(changeOf<Value>(shared, bucket, answer, page.type), { cursor, lagMs });
     }
     if (follow === false && !page.hasMore) return;
+    growth.onPage(page);
     after = next;
   }
 }

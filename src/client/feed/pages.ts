@@ -1,6 +1,7 @@
 /**
  * The requests of a reader of a feed. Any node serves any page, so after a failure the same request goes to another one.
  */
+import { PAGE_CHANGES_MAX } from "../../util/page-growth.js";
 import { askAny } from "../cluster-call.js";
 import { errorOf, MurmurError } from "../errors.js";
 import { queryOf } from "../listing.js";
@@ -32,6 +33,7 @@ export interface PageAnswer {
   readonly changes: readonly ChangeAnswer[];
   readonly next: string;
   readonly hasMore: boolean;
+  readonly markAt: string;
   readonly lagMs: number;
   /** The type of the values, if they are counters, sets or maps. */
   readonly type?: string;
@@ -39,13 +41,12 @@ export interface PageAnswer {
 
 /** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */
 const WAIT_MS = 5000;
-const PAGE_CHANGES = 1000;
 
 export async function askForPage(
   shared: ClientParts,
   bucket: string,
   after: string,
-  { prefix, key, limit = PAGE_CHANGES, merge, follow, signal, timeoutMs = shared.timeoutMs }: ChangesOptions,
+  { prefix, key, limit = PAGE_CHANGES_MAX, merge, follow, signal, timeoutMs = shared.timeoutMs }: ChangesOptions,
 ): Promise<PageAnswer> {
   const { world, nodeLimits } = shared;
   const waitMs = follow === false ? 0 : WAIT_MS;
@@ -56,7 +57,7 @@ export async function askForPage(
     const timeout = Math.min(leftMs, nodeLimits.timeoutMs(timeoutMs));
     return `/v1/buckets/${bucket}/changes?${query}&wait=${wait}ms&timeout=${timeout}ms`;
   };
-  const call = { method: "GET", path, isWrite: false, waitsUntilMs } as const;
+  const call = { method: "GET", path, isWrite: false, isForFeed: true, waitsUntilMs } as const;
   const { json, from } = await askAny(shared, call, { timeoutMs: timeoutMs + waitMs, signal }).catch((error) => {
     if (!(error instanceof MurmurError) || error.code !== "not-found") throw error;
     throw errorOf({ ...error, code: "no-feed", detail: `${error.node} has no feeds: it needs release 0.3.0 or later` });
@@ -64,6 +65,11 @@ export async function askForPage(
   const page = json as PageAnswer;
   if (Array.isArray(page.changes) && typeof page.next === "string") return page;
   throw errorOf({ code: "bad-answer", detail: "the node did not answer with a page of changes", node: from.url });
+}
+
+/** Whether a cursor stands within a listing. Only those have several parts (server/http/feed/listing.ts). */
+export function isInListing(cursor: string): boolean {
+  return cursor.includes(".");
 }
 
 /** How often a request is tried by a reader that does not wait for the end of an outage. */
@@ -89,10 +95,14 @@ export async function throughOutages<Result>(
       const isPatient = follow !== false && (knownNodes.isLearned || error.status !== undefined);
       if (!isPatient && tries >= IMPATIENT_TRIES) throw error;
       if (onError !== undefined) onError(error);
-      else if (world.nowMs() - startedMs > WARNING_AFTER_MS) {
-        warnOnce(`the feed of ${bucket} cannot be read, and the client goes on trying: `, () => error.message);
-      }
+      else warnOfOutage(bucket, world.nowMs() - startedMs, error);
     }
     await pause(world, outageMs(tries, world), signal);
   }
+}
+
+/** Tells of a long outage, for a reader that has no `onError`. */
+export function warnOfOutage(bucket: string, lastedMs: number, error: MurmurError): void {
+  if (lastedMs <= WARNING_AFTER_MS) return;
+  warnOnce(`the feed of ${bucket} cannot be read, and the client goes on trying: `, () => error.message);
 }

@@ -30,7 +30,7 @@ export interface ChangesOptions extends FollowOptions {
   readonly prefix?: string | undefined;
   /** Yield only the changes of this key, or of its cells. */
   readonly key?: string | undefined;
-  /** The most changes that one request fetches. Default: 1000. */
+  /** The most changes that one request fetches. The first requests of a loop fetch fewer. Default: 1000. */
   readonly limit?: number | undefined;
   /** With `false`, an expired cursor rejects with the code `cursor-expired`. Default: begin again, as with `start`. */
   readonly reset?: boolean | undefined;
@@ -57,7 +57,7 @@ export interface PutChange<Value = unknown> extends ChangedKey, Omit<GetResult<V
   readonly kind: "put";
   /** The sort key of the cell, in a bucket of type `row`. */
   readonly sort?: string;
-  /** When the value expires, or the last of its siblings. Only in an agreed bucket does a `delete` follow. */
+  /** When the value expires, or the last of its siblings. A `delete` follows in a watch, and in the feed of an agreed bucket. */
   readonly expiresAt?: Date;
 }
 

@@ -1,0 +1,156 @@
+/**
+ * The reader that all watches of a client in one bucket share, because a node takes a limited number of readers. It only
+ * tells each watch what has changed.
+ */
+import { listenForAbort } from "../arguments.js";
+import type { MurmurError } from "../errors.js";
+import type { ClientParts } from "../shared.js";
+import { isExpiry } from "./changes.js";
+import { askForPage, type ChangeAnswer, throughOutages, warnOfOutage } from "./pages.js";
+import type { ChangesOptions, WatchOptions } from "./types.js";
+import { Turns } from "./watch-reads.js";
+
+/** One call of `watch`, as the shared reader sees it. */
+export interface Watch {
+  readonly key: string;
+  readonly options: WatchOptions;
+  /** The key may have another state now: after this change of it, or for any reason if there is none. */
+  onChange(change?: ChangeAnswer): void;
+  fail(reason: unknown): void;
+}
+
+/** What a watch gets from its reader. */
+export interface Following {
+  /** The time of the nodes, by which values expire, in milliseconds since 1970. The client's own clock may be wrong. */
+  nodesNowMs(): number;
+  leave(): void;
+}
+
+/** The shared readers of a client, by bucket. */
+export class Watches {
+  readonly turns = new Turns();
+  private readonly readers = new Map<string, SharedReader>();
+
+  add(bucket: string, watch: Watch, shared: ClientParts): Following {
+    const { signal } = watch.options;
+    if (signal?.aborted) throw signal.reason;
+    const known = this.readers.get(bucket);
+    const reader = known === undefined || known.isOver ? new SharedReader(shared, bucket) : known;
+    this.readers.set(bucket, reader);
+    const leave = () => {
+      signal?.removeEventListener("abort", onAbort);
+      reader.remove(watch);
+      if (reader.isOver && this.readers.get(bucket) === reader) this.readers.delete(bucket);
+    };
+    const onAbort = () => {
+      watch.fail(signal?.reason);
+      leave();
+    };
+    listenForAbort(signal, onAbort);
+    reader.add(watch);
+    if (reader !== known) void reader.run();
+    return { leave, nodesNowMs: () => shared.world.nowMs() + reader.clockOffsetMs };
+  }
+}
+
+type Filter = Pick<ChangesOptions, "key" | "prefix">;
+
+/** Follows the feed of a bucket while it has watches. */
+class SharedReader {
+  isOver = false;
+  /** By how much the clock of the node that has sent the last page is ahead of the client's monotonic one. */
+  clockOffsetMs = 0;
+  private readonly byKey = new Map<string, Set<Watch>>();
+  /** Undefined until the feed has begun. A key is read only afterwards, so that no change falls between the two. */
+  private cursor: string | undefined;
+  /** The keys that requests ask for. It only grows wider, and is undefined before the first watch. */
+  private filter: Filter | undefined;
+  private request = new AbortController();
+
+  constructor(
+    private readonly shared: ClientParts,
+    private readonly bucket: string,
+  ) {}
+
+  add(watch: Watch): void {
+    const { key } = watch;
+    this.byKey.set(key, (this.byKey.get(key) ?? new Set<Watch>()).add(watch));
+    const filter = widened(this.filter, key);
+    // The request under way would move the cursor past the changes of this key.
+    if (filter !== this.filter && this.cursor !== undefined) this.request.abort();
+    this.filter = filter;
+    if (this.cursor !== undefined) watch.onChange();
+  }
+
+  remove(watch: Watch): void {
+    const watches = this.byKey.get(watch.key);
+    if (watches?.delete(watch) && watches.size === 0) this.byKey.delete(watch.key);
+    if (this.byKey.size > 0) return;
+    this.isOver = true;
+    this.request.abort();
+  }
+
+  async run(): Promise<void> {
+    while (!this.isOver) {
+      this.request = new AbortController();
+      const { signal } = this.request;
+      try {
+        await this.readPage(signal);
+      } catch (error) {
+        if (isExpiry(error)) this.cursor = undefined;
+        else if (!signal.aborted) {
+          this.isOver = true;
+          for (const watch of this.watches) watch.fail(error);
+        }
+      }
+    }
+  }
+
+  private get watches(): Watch[] {
+    return [...this.byKey.values()].flatMap((watches) => [...watches]);
+  }
+
+  private async readPage(signal: AbortSignal): Promise<void> {
+    const { shared, bucket, cursor } = this;
+    const startedMs = shared.world.nowMs();
+    const options = {
+      ...this.filter,
+      signal,
+      merge: "never",
+      onError: (error: MurmurError) => this.onError(error, shared.world.nowMs() - startedMs),
+    } as const;
+    const page = await throughOutages(shared, bucket, options, () =>
+      askForPage(shared, bucket, cursor ?? "now", options),
+    );
+    if (signal.aborted) return;
+    this.cursor = page.next;
+    this.clockOffsetMs = Date.parse(page.markAt) + page.lagMs - shared.world.nowMs();
+    if (cursor === undefined) for (const watch of this.watches) watch.onChange();
+    for (const change of page.changes) {
+      for (const watch of this.byKey.get(change.key ?? "") ?? []) watch.onChange(change);
+    }
+  }
+
+  private onError(error: MurmurError, lastedMs: number): void {
+    for (const watch of this.watches) {
+      try {
+        if (watch.options.onError === undefined) warnOfOutage(this.bucket, lastedMs, error);
+        else watch.options.onError(error);
+      } catch (thrown) {
+        watch.fail(thrown);
+      }
+    }
+  }
+}
+
+/** The narrowest filter that passes this key too. It is the same object if the filter passes the key already. */
+function widened(filter: Filter | undefined, key: string): Filter {
+  if (filter === undefined) return { key };
+  if (filter.key === key || (filter.prefix !== undefined && key.startsWith(filter.prefix))) return filter;
+  let prefix = "";
+  for (const character of filter.key ?? filter.prefix ?? "") {
+    if (!key.startsWith(character, prefix.length)) break;
+    prefix += character;
+  }
+  return { prefix };
+}

@@ -1,0 +1,137 @@
+/**
+ * The requests by which a watch reads its key: at QUORUM, through outages, and in turns with the client's other watches.
+ */
+import { listenForAbort } from "../arguments.js";
+import { askAny, learnNow } from "../cluster-call.js";
+import { type ErrorFacts, errorOf } from "../errors.js";
+import type { Abort } from "../options.js";
+import type { ClientParts } from "../shared.js";
+import type { Sort } from "./backlog.js";
+import { askForPage, type ChangeAnswer, isInListing, throughOutages } from "./pages.js";
+import type { WatchOptions } from "./types.js";
+
+/** The state of a key or cell. `type` is that of its value, if that is a counter, set or map. */
+export type State = ChangeAnswer & { readonly type?: string | undefined };
+
+type ReadAnswer = State & ErrorFacts & { readonly status: number };
+
+const BATCH_CELLS_MAX = 200;
+/** Thousands of watches may begin, or see an expiry, at the same moment. Only so many of them ask at once. */
+const TURNS_MAX = 64;
+
+export class WatchReads {
+  constructor(
+    private readonly shared: ClientParts,
+    private readonly bucket: string,
+    private readonly key: string,
+    private readonly options: WatchOptions,
+  ) {}
+
+  hasCells(): Promise<boolean> {
+    const { shared, bucket, options } = this;
+    return this.patiently(async () => {
+      if (shared.knownNodes.hasCells(bucket) === undefined) await learnNow(shared, options);
+      return shared.knownNodes.hasCells(bucket) === true;
+    });
+  }
+
+  /** A reset and all cells of the row, page by page, with their siblings. */
+  async *listing(): AsyncGenerator<State[], void, undefined> {
+    const { shared, bucket, key } = this;
+    const options = { ...this.options, key, merge: "never", follow: false } as const;
+    let after = "start";
+    do {
+      const { changes, type, next } = await this.patiently(() => askForPage(shared, bucket, after, options));
+      yield changes.map((change) => ({ ...change, type }));
+      after = next;
+    } while (isInListing(after));
+  }
+
+  /** The states of these cells in their order, batch by batch. */
+  async *states(sorts: readonly Sort[], merge: WatchOptions["merge"]): AsyncGenerator<State[], void, undefined> {
+    let count = BATCH_CELLS_MAX;
+    for (let first = 0; first < sorts.length; ) {
+      const some = sorts.slice(first, first + Math.min(count, this.shared.nodeLimits.batchItems));
+      const states = await this.patiently(() => this.readFirst(some, merge));
+      yield states;
+      first += states.length;
+      count = Math.min(BATCH_CELLS_MAX, states.length === some.length ? 2 * count : Math.max(1, states.length));
+    }
+  }
+
+  /** The same states, but those with siblings are read again, so that the bucket's merge function can make one value. */
+  async merged(states: readonly State[]): Promise<State[]> {
+    const bySort = new Map(states.map((state) => [state.sort, state]));
+    const sorts = states.filter(({ siblings }) => siblings !== undefined).map(({ sort }) => sort);
+    for await (const some of this.states(sorts, undefined)) for (const state of some) bySort.set(state.sort, state);
+    return [...bySort.values()];
+  }
+
+  /**
+   * Reads these cells up to the first that fails or does not fit, which may be none. A single cell is read, or its error
+   * is thrown. A batch tells when a value expires, which the answer to a GET does not.
+   */
+  private async readFirst(sorts: readonly Sort[], merge: WatchOptions["merge"]): Promise<State[]> {
+    const { shared, bucket, key, options } = this;
+    const batch = { reads: sorts.map((sort) => ({ bucket, key, sort })), r: "QUORUM", merge, details: true };
+    const body = (timeoutMs: number) => JSON.stringify({ ...batch, timeoutMs });
+    const call = { method: "POST", path: () => "/v1/batch", body, isWrite: false, isForFeed: true } as const;
+    const answer = await askAny(shared, call, options).catch((error) => {
+      const areTooMany = sorts.length > shared.nodeLimits.batchItems || (sorts.length > 1 && error?.status === 413);
+      if (!areTooMany) throw error;
+    });
+    if (!answer) return [];
+    const states: State[] = [];
+    for (const [index, item] of (answer.json as { results: readonly ReadAnswer[] }).results.entries()) {
+      if (![200, 300, 404].includes(item.status)) {
+        if (sorts.length > 1) break;
+        throw errorOf({ ...item, node: answer.from.url });
+      }
+      states.push({ ...item, kind: item.status === 404 ? "delete" : "put", key, sort: sorts[index] });
+    }
+    return states;
+  }
+
+  private patiently<Result>(request: () => Promise<Result>): Promise<Result> {
+    const { shared, bucket, options } = this;
+    return throughOutages(shared, bucket, options, () => shared.watches.turns.run(request, options.signal));
+  }
+}
+
+/** Lets a limited number of requests run at once, and the others in the order of their arrival. */
+export class Turns {
+  private running = 0;
+  private readonly waiting = new Set<() => void>();
+
+  async run<Result>(request: () => Promise<Result>, signal: Abort | undefined): Promise<Result> {
+    if (signal?.aborted) throw signal.reason;
+    if (this.running < TURNS_MAX) this.running++;
+    else await this.handedOver(signal);
+    try {
+      return await request();
+    } finally {
+      const [next] = this.waiting;
+      if (next === undefined) this.running--;
+      else next();
+    }
+  }
+
+  private handedOver(signal: Abort | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const leave = () => {
+        this.waiting.delete(onTurn);
+        signal?.removeEventListener("abort", onAbort);
+      };
+      const onTurn = () => {
+        leave();
+        resolve();
+      };
+      const onAbort = () => {
+        leave();
+        reject(signal?.reason);
+      };
+      this.waiting.add(onTurn);
+      listenForAbort(signal, onAbort);
+    });
+  }
+}
