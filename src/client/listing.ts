@@ -5,6 +5,7 @@
 import { compareBytes, utf8 } from "../util/bytes.js";
 import { partitionPath } from "../util/network.js";
 import { checkKey, checkText, levelOf } from "./arguments.js";
+import { closable } from "./closable.js";
 import { askAny, countdown, learnNow } from "./cluster-call.js";
 import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { type Covers, FunctionScope } from "./function-scope.js";
@@ -38,8 +39,19 @@ export async function listKeys(shared: ClientParts, bucket: string, options: Key
   return { keys, ...(keys64 === undefined ? {} : { keys64 }), next: next ?? undefined };
 }
 
+export function eachKey(
+  shared: ClientParts,
+  bucket: string,
+  options: KeysOptions,
+): AsyncGenerator<string, void, undefined> {
+  return closable(options, (signal) => {
+    checkOptions("keys", options);
+    return allKeys(shared, bucket, withPosition(options, { after: options.after, signal }));
+  });
+}
+
 /** Requests the next page when the caller has read the last one to its end. */
-export async function* eachKey(
+async function* allKeys(
   shared: ClientParts,
   bucket: string,
   options: KeysOptions,
@@ -120,8 +132,20 @@ export async function rangeOf<Value>(
   return { cells, next: answer.next ?? undefined };
 }
 
+export function eachCell<Value>(
+  shared: ClientParts,
+  bucket: string,
+  key: string,
+  options: RangeOptions,
+): AsyncGenerator<Cell<Value>, void, undefined> {
+  return closable(options, (signal) => {
+    checkOptions("range", options);
+    return allCells(shared, bucket, key, withPosition(options, { signal }));
+  });
+}
+
 /** Requests the next page when the caller has read the last one to its end. */
-export async function* eachCell<Value>(
+async function* allCells<Value>(
   shared: ClientParts,
   bucket: string,
   key: string,

@@ -19,7 +19,13 @@ async function setUp(context: TestContext) {
 test("return() ends each iterator while it waits for a node", async (context) => {
   const { node, world, bucket } = await setUp(context);
   node.instead = () => true;
-  const iterators = [bucket.changes(), bucket.watch("a"), bucket.index("byName").each()];
+  const iterators = [
+    bucket.changes(),
+    bucket.watch("a"),
+    bucket.index("byName").each(),
+    bucket.eachKey(),
+    bucket.eachCell("a"),
+  ];
   for (const [index, iterator] of iterators.entries()) {
     const pending = iterator.next();
     await eventually(() => node.asked.length > index);
