@@ -6,7 +6,7 @@
 import { readStateRecord } from "../core/cluster-log/records.js";
 import { type ClusterConfig, latticeNameOf } from "../core/config/cluster.js";
 import { rulesText } from "../core/membership/shared-settings.js";
-import { asAtFirst, contradiction } from "../core/node/live-config.js";
+import { asAtFirst, contradictions, type StartRefusal } from "../core/node/live-config.js";
 import { type Storage, StorageDamage, type Write } from "../core/ports.js";
 import { ownKey, ownRecord, readOwnRecord, SPACE } from "../core/replica/rows.js";
 import { storedBuckets } from "../core/replica/stored-buckets.js";
@@ -22,8 +22,27 @@ import {
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { equalBytes, MalformedBytes, utf8 } from "../util/bytes.js";
 import { hiddenRedisKeys } from "./hidden-redis-keys.js";
+import { knownRemoval } from "./removal.js";
 
 const RECORD_KEY = ownKey("layout");
+
+type Readable = Pick<Storage, "durable" | "scan">;
+
+/**
+ * The reasons why the node `id` must not start with this store and this cluster file. Nothing is written, so
+ * `murmur config check` asks the same, also of a store that is in use.
+ */
+export function startRefusals(storage: Readable, file: ClusterConfig, id: string): StartRefusal[] {
+  const otherCluster = clusterMismatch(storage, file.cluster);
+  if (otherCluster !== undefined) return [{ at: ["cluster"], sentence: otherCluster }];
+  const ofNode = ["nodes", file.nodes.findIndex((node) => node.id === id)];
+  const removal = knownRemoval(storage, id);
+  if (removal !== undefined) return [{ at: ofNode, sentence: removal }];
+  const config = asStored(storage, file);
+  const opened = checkedLayout(storage, layoutSpecOf(config));
+  if (opened === undefined) return [];
+  return opened.ok ? bucketMismatches(storage, config, opened.layout) : [{ at: ofNode, sentence: opened.message }];
+}
 
 export type OpenedLayout =
   | { readonly ok: true; readonly layout: Layout }
@@ -37,21 +56,9 @@ export type OpenedLayout =
  * the cluster log exists, it decides the layout, and the file may differ from it.
  */
 export function openLayout(storage: Storage, spec: LayoutSpec, onOpened: (opened: OpenedLayout) => void): void {
-  const layout = storedLayout(storage);
-  if (layout === "damaged") {
-    onOpened({
-      ok: false,
-      message:
-        "the stored layout is damaged; move the data directory away and start again: the node gets its data from the other nodes",
-    });
-    return;
-  }
-  if (layout !== undefined) {
-    const difference = readStateRecord(storage) === undefined ? describeDifference(layout, spec) : undefined;
-    const remedy = "set it back, or begin a new cluster with another data directory";
-    if (difference === undefined) onOpened({ ok: true, layout });
-    else
-      onOpened({ ok: false, message: `the cluster file disagrees with the stored layout: ${difference}; ${remedy}` });
+  const stored = checkedLayout(storage, spec);
+  if (stored !== undefined) {
+    onOpened(stored);
     return;
   }
   const first = computeLayout(undefined, spec);
@@ -64,6 +71,20 @@ export function openLayout(storage: Storage, spec: LayoutSpec, onOpened: (opened
     else onOpened({ ok: false, message: `the layout cannot be stored: ${error.detail}` });
   });
   storage.release();
+}
+
+/** The stored layout, or why it cannot be used. Returns undefined if the store has none yet. */
+function checkedLayout(storage: Readable, spec: LayoutSpec): OpenedLayout | undefined {
+  const layout = storedLayout(storage);
+  if (layout === undefined) return undefined;
+  if (layout === "damaged") {
+    const remedy = "move the data directory away and start again: the node gets its data from the other nodes";
+    return { ok: false, message: `the stored layout is damaged; ${remedy}` };
+  }
+  const difference = readStateRecord(storage) === undefined ? describeDifference(layout, spec) : undefined;
+  if (difference === undefined) return { ok: true, layout };
+  const remedy = "set it back, or begin a new cluster with another data directory";
+  return { ok: false, message: `the cluster file disagrees with the stored layout: ${difference}; ${remedy}` };
 }
 
 export function putFirstLayout(layout: Layout): Write {
@@ -108,31 +129,27 @@ export function noteSpelling(storage: Storage): void {
 /**
  * Says why a node with this cluster file would refuse the store, or returns undefined if they fit. Nothing is written.
  */
-export function storeMismatch(storage: Pick<Storage, "durable" | "scan">, file: ClusterConfig): string | undefined {
+export function storeMismatch(storage: Readable, file: ClusterConfig): string | undefined {
   const config = asStored(storage, file);
   const layout = storedLayout(storage);
   if (layout === "damaged") return "its layout is damaged";
   if (layout === undefined) return undefined;
   const hasLog = readStateRecord(storage) !== undefined;
   return (
-    (hasLog ? undefined : describeDifference(layout, layoutSpecOf(config))) ?? bucketMismatch(storage, config, layout)
+    (hasLog ? undefined : describeDifference(layout, layoutSpecOf(config))) ??
+    bucketMismatches(storage, config, layout)[0]?.sentence
   );
 }
 
-/**
- * Says why the buckets of a cluster file do not fit the stored rows or the cluster log. Returns undefined if they fit.
- */
-export function bucketMismatch(
-  storage: Pick<Storage, "durable" | "scan">,
-  file: ClusterConfig,
-  first: Layout,
-): string | undefined {
+/** Says where the buckets of a cluster file do not fit the stored rows or the cluster log. */
+function bucketMismatches(storage: Readable, file: ClusterConfig, first: Layout): StartRefusal[] {
   const state = readStateRecord(storage)?.state;
-  return (
-    (state && contradiction(file, first, state)) ??
-    hiddenRedisKeys(storage, file) ??
-    changedBucket(storage, asAtFirst(file, first, state), first)
-  );
+  const hidden = hiddenRedisKeys(storage, file);
+  return [
+    ...(state === undefined ? [] : contradictions(file, first, state)),
+    ...(hidden === undefined ? [] : [{ at: ["redis", "keys"], sentence: hidden }]),
+    ...changedBuckets(storage, asAtFirst(file, first, state), first),
+  ];
 }
 
 /** The first layout of the cluster, as the store has it. */
@@ -147,25 +164,25 @@ export function storedLayout(storage: Pick<Storage, "durable">): Layout | "damag
 }
 
 /**
- * Compares the type and the replication of buckets with those of their stored rows. Returns a sentence about the first
+ * Compares the type and the replication of buckets with those of their stored rows. Returns a refusal for each
  * bucket whose rows could not be read or found any more.
  */
-export function changedBucket(
+export function changedBuckets(
   storage: Pick<Storage, "scan">,
   config: ClusterConfig,
   { placements }: Layout,
-): string | undefined {
-  for (const { bucket, type, placement } of storedBuckets(storage)) {
+): StartRefusal[] {
+  return storedBuckets(storage).flatMap(({ bucket, type, placement }) => {
     const declared = config.buckets.get(bucket) ?? config.defaults;
     const stored = placements[placement]?.replication ?? declared.replication;
     const was = `${inWordsOfFile(type)} with replication ${replicationText(stored)}`;
     const lattice = latticeNameOf(declared);
     const declaredType = inWordsOfFile(declared.cells === undefined ? lattice : `${declared.type} of ${lattice}`);
     const is = `${declaredType} with replication ${replicationText(declared.replication)}`;
-    if (was === is) continue;
-    return `bucket ${bucket} was stored as ${was}, and the cluster file says ${is}: set it back, or use a new bucket`;
-  }
-  return undefined;
+    if (was === is) return [];
+    const sentence = `bucket ${bucket} was stored as ${was}, and the cluster file says ${is}: set it back, or use a new bucket`;
+    return { at: ["buckets", bucket], sentence };
+  });
 }
 
 /** Agreed registers are stored in another way than others, though both have the type `register` in the cluster file. */
@@ -193,20 +210,19 @@ export function noteRedisRules(storage: Storage, config: ClusterConfig): string 
 
 const NAME_KEY = ownKey("cluster");
 
-/**
- * Checks that the data directory belongs to the cluster of this name; returns the error as a sentence. A new directory
- * gets the name. A copied cluster file often still has the data directory of the first cluster.
- */
-export function clusterMismatch(storage: Storage, name: string): string | undefined {
+/** Says that a store belongs to another cluster. A copied cluster file often still has the first one's data directory. */
+function clusterMismatch(storage: Readable, name: string): string | undefined {
   const known = clusterOf(storage);
-  if (known !== undefined) {
-    if (known === name) return undefined;
-    const remedy = `write the name ${known} into cluster.yaml again (murmur init creates such a file), or choose another data directory`;
-    return `the store belongs to the cluster ${known}, not to ${name}: ${remedy}`;
-  }
+  if (known === undefined || known === name) return undefined;
+  const remedy = `write the name ${known} into cluster.yaml again (murmur init creates such a file), or choose another data directory`;
+  return `the store belongs to the cluster ${known}, not to ${name}: ${remedy}`;
+}
+
+/** Gives a new store the name of its cluster. */
+export function noteCluster(storage: Storage, name: string): void {
+  if (clusterOf(storage) !== undefined) return;
   storage.commit([ownRecord(NAME_KEY, utf8(name))], () => {});
   storage.release();
-  return undefined;
 }
 
 /** The name of the cluster that a store belongs to, or undefined if no node has used the store yet. */

@@ -28,15 +28,9 @@ import { requiredAbilitiesIn } from "../core/replica/required-abilities.js";
 import { holdsRows } from "../core/replica/rows.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
+import { fileSettingsOf } from "./cluster-file/file-settings.js";
 import { openCommonAbilities } from "./common-abilities.js";
-import {
-  asStored,
-  bucketMismatch,
-  clusterMismatch,
-  noteRedisRules,
-  noteSpelling,
-  openLayout,
-} from "./data-directory.js";
+import { asStored, noteCluster, noteRedisRules, noteSpelling, openLayout, startRefusals } from "./data-directory.js";
 import { noteRedisKeys } from "./hidden-redis-keys.js";
 import { createHttpServer, type HttpServer } from "./http/server/server.js";
 import { loadWebFiles } from "./http/web-files.js";
@@ -44,7 +38,7 @@ import { askForState } from "./joining.js";
 import { Mergers } from "./merge-function/runner.js";
 import { redisProtocol } from "./redis/redis.js";
 import { MUST_REJOIN, startRejoining } from "./rejoining.js";
-import { knownRemoval, noteRemoval, removalText } from "./removal.js";
+import { noteRemoval, removalText } from "./removal.js";
 import { type Host, type NodeReports, reportsOf } from "./status.js";
 import { StorageOpenError } from "./storage/errors.js";
 import { abortWarning } from "./storage/sqlite-library.js";
@@ -97,7 +91,7 @@ export interface StartOptions {
   /** Only for the very first start of a cluster: the node does not wait for data from nodes that are not up. */
   readonly newCluster: boolean;
   readonly log: Log;
-  /** The path from which `config` was read, for the first log line. */
+  /** The path from which `config` was read, for the first log line and for `murmur status`. */
   readonly file?: string;
   /** An offset that is added to the wall clock, for tests of wrong clocks. */
   readonly wallOffsetMs?: number;
@@ -223,14 +217,22 @@ class Starting {
       const mayAbort = abortWarning();
       if (mayAbort !== undefined) log.warn(mayAbort);
       log.info(lastRunText(storage));
-      const refusal = clusterMismatch(storage, config.cluster) ?? knownRemoval(storage, node.id);
-      if (refusal !== undefined) return this.fail(`${refusal} (data directory ${dataDir})`);
+      if (!this.acceptsStore()) return;
+      noteCluster(storage, config.cluster);
       this.settleNames(storage);
       this.openLayout(node, true);
     } catch (error) {
       if (!(error instanceof StorageOpenError)) throw error;
       this.fail(error.message);
     }
+  }
+
+  /** Whether the store fits the cluster file. If it does not, the start fails. */
+  private acceptsStore(): boolean {
+    const { config, id, dataDir } = this.options;
+    const [refusal] = startRefusals(this.storage as SqliteStorage, config, id);
+    if (refusal !== undefined) this.fail(`${refusal.sentence} (data directory ${dataDir})`);
+    return refusal === undefined;
   }
 
   private settleNames(storage: Storage): void {
@@ -253,8 +255,7 @@ class Starting {
   private openLayout(node: NodeConfig, mayAsk: boolean): void {
     const storage = this.storage as SqliteStorage;
     openLayout(storage, layoutSpecOf(this.config), (opened) => {
-      const refusal = opened.ok ? bucketMismatch(storage, this.config, opened.layout) : opened.message;
-      if (!opened.ok || refusal !== undefined) return this.fail(`${refusal} (data directory ${this.options.dataDir})`);
+      if (!opened.ok) return this.fail(`${opened.message} (data directory ${this.options.dataDir})`);
       noteRedisKeys(storage, this.config);
       this.listen(node, opened.layout, mayAsk);
     });
@@ -309,7 +310,9 @@ class Starting {
       if (!hasAsked) return this.awaitPeers(0, () => this.join(node, layout, peerSettings, common));
       // The connections were made without comparing the layouts, so all are made anew.
       this.transport = undefined;
-      transport.close(() => this.openLayout(node, false));
+      transport.close(() => {
+        if (this.acceptsStore()) this.openLayout(node, false);
+      });
     });
   }
 
@@ -415,6 +418,7 @@ class Starting {
     return {
       version: VERSION,
       file: this.config,
+      fileSettings: fileSettingsOf(this.options.config, this.options.id, this.options.file),
       peerSettings,
       describe: () => {
         return { pid: process.pid, data, memoryBytes: process.memoryUsage.rss(), connections: connections() };

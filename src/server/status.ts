@@ -23,6 +23,7 @@ import { type MissingCopies, missingCopiesOf } from "../core/ring/missing-copies
 import { PHASES } from "../core/ring/topology.js";
 import { hasBit } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
+import { frozenBuckets } from "./cluster-file/file-settings.js";
 import type { StoreFacts } from "./http/layout/cluster-view.js";
 import type { ReportSource } from "./http/reports/report-source.js";
 import type {
@@ -37,6 +38,7 @@ import type {
   StampReport,
   TopReport,
 } from "./http/reports/reports.js";
+import type { FileSettings } from "./http/reports/settings-reports.js";
 import { siblingOf } from "./http/sibling-answers.js";
 
 /** The process in which a node runs. */
@@ -44,6 +46,7 @@ export interface Host {
   readonly version: string;
   /** The cluster file as it was at the start, without what the cluster log has decided. */
   readonly file: Pick<ClusterConfig, "buckets" | "defaults">;
+  readonly fileSettings: FileSettings;
   readonly peerSettings: Pick<PeerSettings, "differences">;
   describe(): ProcessStatus;
   /** Why the node is not ready, or undefined if it is ready. */
@@ -67,6 +70,7 @@ export function reportsOf(localNode: Node, config: ClusterConfig, host: Host): N
   return {
     storeFacts: () => JSON.stringify(storeFacts(localNode, host, missingCopies())),
     cluster: () => clusterStatus(localNode, config, self, host, performance.now() - startedMs, missingCopies()),
+    settings: () => ({ node: self, file: host.fileSettings, frozen: frozenBuckets(config, host.file.buckets) }),
     clusterLog: () => localNode.clusterLog,
     ring: () => ringStatus(localNode),
     owners: (bucket, key) => ownersStatus(localNode, bucket, key),

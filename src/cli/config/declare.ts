@@ -2,18 +2,19 @@
  * Declares the commands that read the cluster file: `murmur config check` and `murmur config limits`.
  */
 import type { Command } from "commander";
-import { CONFIG, declare, JSON_OUT, type OnExit } from "../options.js";
+import { CONFIG, DATA, declare, JSON_OUT, type OnExit } from "../options.js";
 
 export function addConfigCommands(program: Command, onExit: OnExit): void {
   const config = declare(program, "config", "check the cluster file", ["murmur config check"]).helpCommand(false);
   declare(
     config,
     "check",
-    "list the mistakes in a cluster file (exit code 2 if there are any), and warn of settings that are rarely meant",
+    "list the mistakes in a cluster file, also against the stored data (exit code 2 if there are any), and warn of settings that are rarely meant",
     ["murmur config check", "murmur config check /etc/murmur/cluster.yaml"],
   )
     .argument("[file]", "the cluster file (default: --config, then MURMUR_CONFIG, then the project's cluster.yaml)")
     .addOption(CONFIG())
+    .addOption(DATA())
     .addOption(JSON_OUT())
     .action(async (file, options) => onExit(await (await import("./check.js")).configCheck(file, options)));
   declare(config, "limits", "list the limits: the value of each in the cluster file, its default, range and reason", [

@@ -1,11 +1,12 @@
 /**
  * `murmur status`: the cluster as one of its nodes sees it. For its verdict, the command also asks the other nodes what
- * only they know: their versions, disks, certificates and hints.
+ * only they know: their versions, disks, certificates, hints and settings.
  */
 
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-copies.js";
 import type { ClusterStatus, NodeStatus, RingStatus } from "../../server/http/reports/reports.js";
+import type { SettingsReport } from "../../server/http/reports/settings-reports.js";
 import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/http/verdict.js";
 import { authority } from "../../util/network.js";
 import {
@@ -22,6 +23,8 @@ import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { layoutText, replicaCountsText } from "../layout/layout-text.js";
 import { visible } from "../output/one-line.js";
 import { asTyped, counted, grouped, paint, print, printJson, shown, span, table } from "../output/terminal.js";
+import { editFindings, editsOf, editText } from "./file-edits.js";
+import { frozenFindings } from "./frozen-levels.js";
 
 /**
  * A node that is seen as down may only be behind a network partition, so it is asked too. Mostly it is not there, so
@@ -37,7 +40,8 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const cluster = await askJson<ClusterStatus>(asked, "/v1/cluster");
   // The file may have been edited since the nodes have read it.
   const path = options.node === undefined ? configPath(options.config) : undefined;
-  const inFile = path === undefined ? [] : missingCopiesIn(loadConfig(path), cluster);
+  const file = path === undefined ? undefined : loadConfig(path);
+  const inFile = file === undefined ? [] : missingCopiesIn(file, cluster);
   const first = inFile.length === 0 ? cluster : { ...cluster, missingCopies: inFile };
   const reports = [first, ...(await reportsOfOthers(cluster))] as const;
   const isAnyDown = reports.some(({ nodes }) => nodes.some(({ state }) => state === "down"));
@@ -45,7 +49,10 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const ring = isAnyDown
     ? await ifAnswered<RingStatus>(options.node === undefined ? answering : asked, "/v1/ring")
     : undefined;
-  const verdict = verdictOf(reports, ring?.placements && [...ring.placements, ...(ring.alsoWritten ?? [])]);
+  const started = await settingsOfAll(options.node === undefined ? undefined : asked, reports);
+  const edits = file === undefined || path === undefined ? [] : editsOf(file, path, cluster, started);
+  const findings = [...editFindings(edits), ...frozenFindings(reports, started)];
+  const verdict = verdictOf(reports, ring?.placements && [...ring.placements, ...(ring.alsoWritten ?? [])], findings);
   const isReady = areAllReady(cluster) && !verdict.findings.some(({ kind }) => NOT_READY.includes(kind));
   const exitCode = isReady ? EXIT.ok : EXIT.failure;
   const nodes = cluster.nodes.map((node) => {
@@ -53,7 +60,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
     return { ...node, version: own?.version, disk: own?.disk };
   });
   if (options.json) {
-    printJson({ verdict, ...cluster, nodes });
+    printJson({ verdict, ...cluster, nodes, edits: edits.length === 0 ? undefined : edits });
     return exitCode;
   }
   printVerdict(verdict);
@@ -85,6 +92,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   for (const line of membersAdviceOf(cluster)) print(line);
   for (const warning of nodes.flatMap((node) => warningsOf(node, cluster.self))) print(paint("yellow", warning));
   for (const line of differencesOf(cluster)) print(paint("yellow", line));
+  for (const edit of edits) print(paint("yellow", visible(editText(edit))));
   const buckets = cluster.buckets.map(({ bucket, type, writes, replication }) => {
     return [bucket, writes === undefined ? type : `${type}, ${writes}`, replicaCountsText(replication)];
   });
@@ -122,6 +130,22 @@ async function reportsOfOthers({ cluster, self, nodes }: ClusterStatus): Promise
     const report = await ifAnswered<ClusterStatus>(other, "/v1/cluster");
     // Behind a tunnel or in containers, a node's address may be another node's from here.
     return report?.cluster === cluster && report.self === node.node ? [report] : [];
+  });
+  return (await Promise.all(pending)).flat();
+}
+
+/** The settings of the nodes that have answered; releases up to 0.3.0 tell none. `named` is the node of `--node`. */
+async function settingsOfAll(
+  named: Cluster | undefined,
+  reports: readonly [ClusterStatus, ...ClusterStatus[]],
+): Promise<SettingsReport[]> {
+  const [first] = reports;
+  const answering = first.nodes.filter(({ node }) => reports.some(({ self }) => self === node));
+  const pending = answering.map(async (node) => {
+    const cluster =
+      named !== undefined && node.node === first.self ? named : new Cluster([urlOf(node)], ANSWER_TIMEOUT_MS);
+    const report = await ifAnswered<SettingsReport>(cluster, "/v1/settings");
+    return report?.node === node.node ? [report] : [];
   });
   return (await Promise.all(pending)).flat();
 }

@@ -48,6 +48,13 @@ export interface Consistency {
   readonly write: Level;
 }
 
+/** The number of replicas that a level names, or undefined if that depends on the replication or the datacenter. */
+export function fixedCountOf(level: Level): number | undefined {
+  return typeof level === "number" ? level : FIXED_COUNTS[level];
+}
+
+const FIXED_COUNTS: Readonly<Partial<Record<Level, number>>> = { ONE: 1, TWO: 2, THREE: 3 };
+
 export interface NodeConfig {
   readonly id: string;
   /** The address that others connect to. */
@@ -84,6 +91,11 @@ export interface BucketConfig {
   readonly feed?: boolean | undefined;
   /** The indexes that the cluster file declares, with their fields. `Ring.features` has those that there are. */
   readonly indexes?: Readonly<Record<string, readonly string[]>> | undefined;
+  /**
+   * The settings in which a created bucket follows the cluster's defaults. Its entry in the cluster log still has their
+   * values at its creation, because releases up to 0.3.0 use those. Buckets that such a release has created lack this.
+   */
+  readonly inherits?: readonly (keyof Consistency | "hedge")[] | undefined;
 }
 
 /** The lattice of the stored rows: of a key, or of a cell. */
@@ -117,6 +129,8 @@ export const REDIS_BUCKET = "redis";
 /** The agreed bucket that takes the place of `REDIS_BUCKET` if the cluster file has `EXACT_LINE`. */
 export const EXACT_BUCKET = "redis-exact";
 export const EXACT_LINE = "redis: { keys: exact }";
+/** Advice that names `EXACT_LINE` adds this, because no node starts with that line while it would hide keys. */
+export const BEFORE_EXACT = "stored keys must move first, and murmur config check then says how";
 
 /** A rule that puts the keys of database `db` that begin with `prefix` into `bucket`. */
 export interface RedisRule {

@@ -136,7 +136,7 @@ function sharedText(items: readonly string[]): string {
  * The settings of a bucket that nodes compare. A setting that is added here later has to be left out where it has its
  * default. Otherwise older nodes, which do not send it, would seem to differ in each bucket.
  */
-function fieldsOf(bucket: BucketConfig): Fields {
+export function fieldsOf(bucket: BucketConfig): Fields {
   const { consistency, hedge, ttlMs, coalesceMs } = bucket;
   const indexes = Object.entries(bucket.indexes ?? {});
   const fields: Readonly<Record<string, string | undefined>> = {

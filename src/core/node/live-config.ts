@@ -7,10 +7,19 @@
 
 import { nodesOf } from "../cluster-log/next-command.js";
 import { type ClusterState, kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
-import type { BucketConfig, ClusterConfig, NodeConfig, Replication } from "../config/cluster.js";
+import {
+  type BucketConfig,
+  type ClusterConfig,
+  type Consistency,
+  fixedCountOf,
+  type NodeConfig,
+  type Replication,
+} from "../config/cluster.js";
+import type { Level } from "../config/limits.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { NodeId, PeerAddress } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
+import { totalOf } from "../ring/missing-copies.js";
 import { type Ring, replicationText } from "../ring/ring.js";
 import { PHASES, type Topology } from "../ring/topology.js";
 
@@ -50,7 +59,7 @@ export class LiveConfig {
     const all = allBuckets(this.fileBuckets, state);
     const { buckets, defaults } = replicatedAs(topology[PHASES[topology.phase].reads] as Layout, all);
     this.defaults = defaults;
-    for (const [name, bucket] of buckets) this.buckets.set(name, bucket);
+    for (const [name, bucket] of buckets) this.buckets.set(name, withInherited(bucket, defaults));
     const placements = [...all].map(([name, { placement }]) => [name, placement] as const);
     return { ...topology, bucketPlacements: new Map(placements) };
   }
@@ -70,6 +79,20 @@ export class LiveConfig {
       return { bind: host, ...own, id, host, http, peer, rack, datacenter };
     });
   }
+}
+
+/** A bucket with the present values of the settings in which it follows the defaults. */
+function withInherited(bucket: BucketConfig, defaults: BucketConfig): BucketConfig {
+  const { inherits } = bucket;
+  if (inherits === undefined) return bucket;
+  const levelOf = (use: keyof Consistency): Level => {
+    if (!inherits.includes(use)) return bucket.consistency[use];
+    const level = defaults.consistency[use];
+    // The bucket may have fewer replicas than the defaults, and the checks of a cluster file do not know it.
+    return (fixedCountOf(level) ?? 0) > totalOf(bucket.replication) ? "ALL" : level;
+  };
+  const { hedge } = inherits.includes("hedge") ? defaults : bucket;
+  return { ...bucket, consistency: { read: levelOf("read"), write: levelOf("write") }, hedge };
 }
 
 /** The address of a member that no cluster file names, and that has never run. */
@@ -125,23 +148,36 @@ export function wishOf(file: ClusterConfig, first: Layout, state: ClusterState):
   return undefined;
 }
 
-/** Why a node with this file cannot be part of the cluster that has this state; undefined if it can. */
-export function contradiction(file: ClusterConfig, first: Layout, state: ClusterState): string | undefined {
+/** A reason why a node does not start with a cluster file. */
+export interface StartRefusal {
+  /** The keys that lead to the setting in the file, such as `["buckets", "carts"]`. */
+  readonly at: readonly (string | number)[];
+  readonly sentence: string;
+}
+
+/** All reasons why a node with this file cannot be part of the cluster that has this state. */
+export function contradictions(file: ClusterConfig, first: Layout, state: ClusterState): StartRefusal[] {
   if (file.partitions !== first.partitions) {
-    return `the cluster has ${first.partitions} partitions, and the cluster file says ${file.partitions}: set it back`;
+    const sentence = `the cluster has ${first.partitions} partitions, and the cluster file says ${file.partitions}: set it back`;
+    return [{ at: ["partitions"], sentence }];
   }
-  for (const [name, { settings, placement }] of placedBuckets(file, first, state)) {
+  return [...placedBuckets(file, first, state)].flatMap(([name, { settings, placement }]) => {
     const logged = state.buckets.get(name);
+    const at = ["buckets", name];
     if (placement < 0) {
       const remedy = "give it that of another bucket; `murmur layout set` changes a replication";
-      return `no bucket has the replication ${replicationText(settings.replication)} of the new bucket ${name}: ${remedy}`;
+      return {
+        at,
+        sentence: `no bucket has the replication ${replicationText(settings.replication)} of the new bucket ${name}: ${remedy}`,
+      };
     }
-    if (isMade(logged) && kindOfRows(logged.settings) !== kindOfRows(settings)) {
-      const made = `the bucket ${name} was made as ${kindOfRows(logged.settings)}`;
-      return `${made}, and the cluster file says ${kindOfRows(settings)}: remove it from the file, or use a new bucket`;
-    }
-  }
-  return undefined;
+    if (!isMade(logged) || kindOfRows(logged.settings) === kindOfRows(settings)) return [];
+    const made = `the bucket ${name} was made as ${kindOfRows(logged.settings)}`;
+    return {
+      at,
+      sentence: `${made}, and the cluster file says ${kindOfRows(settings)}: remove it from the file, or use a new bucket`,
+    };
+  });
 }
 
 function isMade(bucket: LoggedBucket | undefined): bucket is LoggedBucket {

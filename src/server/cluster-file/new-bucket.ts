@@ -2,8 +2,11 @@
  * The settings of a bucket that is created while the cluster runs. They are read as a line of a cluster file, so both
  * ways have the same rules and the same defaults.
  */
-import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
+import { isDeepStrictEqual } from "node:util";
+import { stringify } from "yaml";
+import type { BucketConfig, ClusterConfig, Consistency } from "../../core/config/cluster.js";
 import type { LayoutMember } from "../../core/ring/layout.js";
+import { durationText } from "../../util/text.js";
 import { parseClusterFile } from "./cluster-file.js";
 
 /**
@@ -11,7 +14,7 @@ import { parseClusterFile } from "./cluster-file.js";
  * cluster file.
  */
 export function newBucket(
-  written: object,
+  written: { readonly consistency: Readonly<Record<keyof Consistency, unknown>> },
   { defaults, limits }: Pick<ClusterConfig, "defaults" | "limits">,
   members: readonly LayoutMember[],
 ): BucketConfig | string {
@@ -26,7 +29,34 @@ export function newBucket(
     buckets: { bucket: written },
   };
   const read = parseClusterFile(JSON.stringify(file, null, 2), "cluster.yaml");
-  if (!Array.isArray(read)) return { ...(read.buckets.get("bucket") as BucketConfig), hedge: defaults.hedge };
+  if (!Array.isArray(read)) {
+    const bucket = read.buckets.get("bucket") as BucketConfig;
+    // An agreed bucket has QUORUM, whatever the cluster's levels are.
+    const levels = (["read", "write"] as const).filter(
+      (use) => !bucket.isAgreed && written.consistency[use] === undefined,
+    );
+    return { ...bucket, hedge: defaults.hedge, inherits: [...levels, "hedge"] };
+  }
   const sentences = read.map(({ key, sentence }) => `${key.replace("buckets.bucket.", "")}: ${sentence}`);
   return sentences.join("; ").replaceAll("remove the line", "leave it out");
+}
+
+/**
+ * The line of a cluster file that declares a created bucket, without the settings that it inherits. Such a line
+ * replaces all settings of the bucket, and no node starts with one that lacks its type.
+ */
+export function declarationOf(name: string, bucket: BucketConfig, defaults: BucketConfig): string {
+  const { type, cells, isAgreed, replication, consistency, ttlMs, coalesceMs, clientStamps, inherits } = bucket;
+  const levels = (["read", "write"] as const).filter((use) => !isAgreed && !inherits?.includes(use));
+  const fields = {
+    type,
+    cells,
+    writes: isAgreed ? "agreed" : undefined,
+    replication: isDeepStrictEqual(replication, defaults.replication) ? undefined : replication,
+    consistency: levels.length === 0 ? undefined : Object.fromEntries(levels.map((use) => [use, consistency[use]])),
+    ttl: ttlMs === undefined ? undefined : durationText(ttlMs),
+    coalesce: coalesceMs === undefined ? undefined : durationText(coalesceMs),
+    clientStamps: clientStamps || undefined,
+  };
+  return `${name}: ${stringify(fields, { collectionStyle: "flow", lineWidth: 0 }).trim()}`;
 }

@@ -44,6 +44,8 @@ export interface Finding {
     | "change"
     | "copies"
     | "settings"
+    | "edits"
+    | "levels"
     | "hints"
     | "versions";
   readonly nodes: readonly string[];
@@ -75,8 +77,13 @@ const NAMED_MAX = 6;
 /**
  * Judges the `reports` of all nodes that have answered. The first report tells what is known of the other nodes.
  * `placements` are as in `/v1/ring`. Without them the verdict does not say how nodes that are down affect requests.
+ * `others` are findings that the caller has from elsewhere.
  */
-export function verdictOf(reports: Reports, placements?: RingStatus["placements"]): Verdict {
+export function verdictOf(
+  reports: Reports,
+  placements?: RingStatus["placements"],
+  others: readonly Finding[] = [],
+): Verdict {
   const [view] = reports;
   const silent = view.nodes.map(({ node }) => node).filter((id) => !reports.some(({ self }) => self === id));
   const down = silent.filter((id) => 2 * reports.filter((report) => misses(report, id)).length >= reports.length);
@@ -97,6 +104,7 @@ export function verdictOf(reports: Reports, placements?: RingStatus["placements"
     ...settingsOf(reports),
     ...hintsOf(reports, down),
     ...versionsOf(reports),
+    ...others,
   ];
   const findings = (["error", "warning"] as const).flatMap((level) => all.filter((each) => each.level === level));
   const [worst] = findings;
@@ -289,7 +297,12 @@ function versionsOf(reports: Reports): Finding[] {
 }
 
 /** Makes a finding. Its command is the last text in backticks, since a reason from a node may have others before it. */
-function finding(level: Finding["level"], kind: Finding["kind"], nodes: readonly string[], text: string): Finding {
+export function finding(
+  level: Finding["level"],
+  kind: Finding["kind"],
+  nodes: readonly string[],
+  text: string,
+): Finding {
   return { level, kind, nodes, sentence: `${text}.`, command: text.split("`").at(-2) ?? "" };
 }
 
@@ -300,7 +313,7 @@ function idsOf(reports: Reports, fits: (report: NodeReport) => boolean): string[
 }
 
 /** `n1`, `n1, n2 and n3` */
-function named(ids: readonly string[]): string {
+export function named(ids: readonly string[]): string {
   const words = ids.length > NAMED_MAX ? [...ids.slice(0, NAMED_MAX - 1), `${ids.length - NAMED_MAX + 1} more`] : ids;
   return list(words);
 }

@@ -147,7 +147,7 @@ export function lockDirectory(path: string): Connection {
 }
 
 /** Opens the lock file. Nothing is ever stored in it, so a damaged one can be deleted. */
-function openLock(file: string): Connection {
+export function openLock(file: string): Connection {
   try {
     return connect(file);
   } catch (error) {
@@ -191,11 +191,11 @@ export function closeLast(writer: Connection): void {
   writer.close();
 }
 
-/** Creates the tables in a new file, and refuses the files of other programs and formats. */
-function prepare(writer: Connection, file: string): void {
-  const application = writer.pragma("application_id", { simple: true });
-  const format = formatOf(writer);
-  const schema = writer.prepare<[], string>("SELECT sql FROM sqlite_schema").pluck().all();
+/** Refuses the files of other programs and formats. Returns whether the file is new, and has no tables yet. */
+export function checkFormat(connection: Connection, file: string): { readonly isNew: boolean } {
+  const application = connection.pragma("application_id", { simple: true });
+  const format = formatOf(connection);
+  const schema = connection.prepare<[], string>("SELECT sql FROM sqlite_schema").pluck().all();
   const isNew = application === 0 && format === 0 && schema.length === 0;
   if (!isNew && application !== APPLICATION_ID) {
     throw new StorageOpenError(`${file} belongs to another program: name another data directory, or move it away`);
@@ -205,9 +205,15 @@ function prepare(writer: Connection, file: string): void {
       `${file} has format ${format}, this version reads up to ${NEWEST_FORMAT}: start the version of MurmurDB that wrote it`,
     );
   }
-  if (!isNew && schema.join() !== schemaOf(tableFormatOf(writer)).join()) {
+  if (!isNew && schema.join() !== schemaOf(tableFormatOf(connection)).join()) {
     throw new StorageOpenError(`the data directory ${dirname(file)} ${IS_DAMAGED}`);
   }
+  return { isNew };
+}
+
+/** Checks the file, and creates the tables in a new one. */
+function prepare(writer: Connection, file: string): void {
+  const { isNew } = checkFormat(writer, file);
   if (isNew) choosePages(writer, NEW_STORE_FORMAT);
   if (writer.pragma("journal_mode = WAL", { simple: true }) !== "wal") {
     throw new StorageOpenError(

@@ -88,6 +88,7 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "get /openapi.json": ALL,
   "get /v1/cluster": ALL,
   "get /v1/ring": ALL,
+  "get /v1/settings": ALL,
   "get /v1/members": ALL,
   "get /v1/layout": METRICS,
   "get /v1/layout/plan": METRICS,

@@ -4,10 +4,12 @@
 import type { ClusterLogApi } from "../../../core/cluster-log/log-api.js";
 import type { ReadRequest } from "../../../core/coordinator/coordinator.js";
 import type * as reports from "./reports.js";
+import type { SettingsReport } from "./settings-reports.js";
 
 /** The reports about a node that take more than one of its parts, or its process: see server/status.ts. */
 export interface ReportSource {
   cluster(): reports.ClusterStatus;
+  settings(): SettingsReport;
   ring(): reports.RingStatus;
   /** The cluster log (Raft), or undefined if this node keeps none. */
   clusterLog(): ClusterLogApi | undefined;

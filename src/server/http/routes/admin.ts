@@ -8,6 +8,7 @@ import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted, timeoutMsOf } from "../query.js";
 import { withJsonSchema } from "../reports/fields.js";
 import * as reports from "../reports/reports.js";
+import { SETTINGS } from "../reports/settings-reports.js";
 import { BACKUP_HOLD_ROUTES } from "./backup-hold.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
 import { FEED_ROUTES } from "./feeds.js";
@@ -67,6 +68,16 @@ export const ROUTES: readonly Route[] = [
     summary: "The replicas of every partition.",
     answer: { schema: reports.RING },
     handle: ({ edge }) => edge.reports.ring(),
+  }),
+  // `murmur status` needs this, and works with any token.
+  route({
+    method: "GET",
+    path: "/v1/settings",
+    role: "token",
+    name: "getSettings",
+    summary: "The settings of the cluster file with which this node has started.",
+    answer: { schema: SETTINGS },
+    handle: ({ edge }) => edge.reports.settings(),
   }),
   ...OWNER_ROUTES,
   ...LAYOUT_ROUTES,

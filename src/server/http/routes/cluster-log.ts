@@ -7,7 +7,7 @@ import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import { replicationText } from "../../../core/ring/ring.js";
-import { newBucket } from "../../cluster-file/new-bucket.js";
+import { declarationOf, newBucket } from "../../cluster-file/new-bucket.js";
 import { featuresIn } from "../layout/altering.js";
 import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
 import { clusterLogOf, conflict, decide, operatorOf, problemOfOutcome } from "../layout/deciding.js";
@@ -61,8 +61,8 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
       cells: setting("The type of the cells, in a row bucket."),
       writes: setting("agreed: the replicas decide each write by consensus, so the bucket is linearizable."),
       replication: REPLICATION,
-      read: setting("The default consistency level of reads."),
-      write: setting("The default consistency level of writes."),
+      read: setting("The default consistency level of reads. Without it, the bucket follows the cluster's."),
+      write: setting("The default consistency level of writes. Without it, the bucket follows the cluster's."),
       ttl: setting("How long values live."),
       coalesce: setting("How long increments of counters wait for others."),
       clientStamps: flagParameter("clientStamps", "true: clients may set the timestamps of their writes."),
@@ -115,7 +115,8 @@ function creation(view: ClusterView, name: string, settings: BucketConfig): Comm
   const holder = isKnown || [...view.reports.keys()].find((node) => factsOf(view, node).buckets?.includes(name));
   const subject = `the bucket ${name} ${isKnown ? "is there" : `has keys already (at ${holder})`}`;
   if (holder && kindOfRows(present) !== kindOfRows(settings)) {
-    const remedy = "create one with another name; `murmur export` and `murmur import` copy keys";
+    const remedy =
+      "create one with another name; `murmur export` and `murmur import` copy the keys whose values fit it";
     return conflict(`${subject}, of the type ${kindOfRows(present)}, and a type never changes: ${remedy}`);
   }
   if (featuresIn(view, name).indexes.length > 0 && kindOfRows(present) !== kindOfRows(settings)) {
@@ -131,6 +132,7 @@ function creation(view: ClusterView, name: string, settings: BucketConfig): Comm
   );
   if (differing.length === 0) return undefined;
   const names = differing.join(", ").replaceAll("Ms", "");
-  const remedy = "write the new settings into cluster.yaml, and restart a node with `murmur drain` and `murmur node`";
+  const line = declarationOf(name, settings, settingsOf(view, ""));
+  const remedy = `write \`${line}\` under buckets in cluster.yaml, beside other settings that it has there, and restart one node after the other`;
   return conflict(`${subject}, and differs in ${names}: ${remedy}`);
 }
