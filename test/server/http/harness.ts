@@ -31,6 +31,7 @@ import type { Log } from "../../../src/core/ports.js";
 import type { IndexStatus } from "../../../src/core/repair/index-walk.js";
 import type { RepairOrder, RepairStatus } from "../../../src/core/repair/repair.js";
 import type { LossSummary } from "../../../src/core/replica/lost-data.js";
+import { fileSettingsOf } from "../../../src/server/cluster-file/file-settings.js";
 import type { ReportSource } from "../../../src/server/http/reports/report-source.js";
 import type {
   ClusterStatus,
@@ -167,6 +168,11 @@ export class FakeStore implements NodeApi, ReportSource {
   clear: NodeApi["clear"] = (_request, done) =>
     this.later(() => done({ ok: true, context: EMPTY_CONTEXT, replicas: [] }));
   clusterLog: ReportSource["clusterLog"] = () => undefined;
+  settings: ReportSource["settings"] = () => ({
+    node: "n1",
+    file: fileSettingsOf(configOf({}), "n1", undefined),
+    frozen: [],
+  });
   roomBytes: ReportSource["roomBytes"] = () => undefined;
   readonly peers: NodeApi["peers"] = { members: () => [], ask: () => {} };
   readonly hold: NodeApi["hold"] = {
