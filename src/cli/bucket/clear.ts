@@ -5,12 +5,16 @@
  * whether a key is gone, so the command cannot succeed while a key that it has seen is still there.
  */
 import { createInterface } from "node:readline";
+import { fixedCountOf, type Replication } from "../../core/config/cluster.js";
+import type { Level } from "../../core/config/limits.js";
+import { totalOf } from "../../core/ring/missing-copies.js";
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { partitionPath } from "../../util/network.js";
 import { positionIn } from "../../util/page-token.js";
 import { checkBucket } from "../arguments.js";
 import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
 import { askJson, type ClusterOptions, failureOf, openCluster } from "../connection/cluster.js";
+import { atLeastQuorum } from "../connection/default-level.js";
 import { backOff, type KeyPage, PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
@@ -40,16 +44,29 @@ export async function clearBucket(bucket: string, options: ClearOptions): Promis
   if (!options.yes)
     await confirm(`Delete all keys of the bucket ${bucket} in the cluster ${shown(status.cluster)}, for good?`);
   const settings = bucketSettingsIn(status, bucket);
-  const level = options.consistency ?? (hasMajorityWrites(settings) ? "QUORUM" : "ALL");
-  const clearing = new Clearing(new PatientRequests(cluster), bucket, settings.type === "row", level);
+  // The listing decides whether a key is gone, so it has the level of the deletes too.
+  const byDefault = hasMajorityWrites(settings) ? atLeastQuorum(status, bucket, ["read", "write"]) : "ALL";
+  const level = options.consistency ?? byDefault;
+  // The deletes of an agreed bucket need a majority at any level, so a weaker listing would only miss keys.
+  const isTooWeak = settings.writes === "agreed" && isBelowQuorum(level, settings);
+  const clearing = new Clearing(
+    new PatientRequests(cluster),
+    bucket,
+    settings.type === "row",
+    isTooWeak ? "QUORUM" : level,
+  );
   const line = new ProgressLine(() => ({ share: clearing.share, text: `${counted(clearing.deleted, "key")} deleted` }));
   try {
     await clearing.run().finally(() => line.end());
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error;
     say(`${counted(clearing.deleted, "key")} deleted so far; the same command deletes the rest`);
-    if (options.consistency === undefined && level === "ALL" && error.exitCode === EXIT.levelNotMet)
-      say("all replicas must answer, since a write of this bucket may be on only one; --consistency asks fewer");
+    if (options.consistency === undefined && level === "ALL" && error.exitCode === EXIT.levelNotMet) {
+      const why = hasMajorityWrites(settings)
+        ? "the bucket's consistency levels ask for that"
+        : "a write of this bucket may be on only one";
+      say(`all replicas must answer, since ${why}; --consistency asks fewer`);
+    }
     throw error;
   }
   const { deleted, left, leftExample } = clearing;
@@ -82,8 +99,14 @@ function hasMajorityWrites({ writes, consistency, replication }: ClusterStatus["
   if (writes === "agreed" || level === "QUORUM" || level === "EACH_QUORUM" || level === "ALL") return true;
   const counts = typeof replication === "number" ? [replication] : Object.values(replication as Record<string, number>);
   if (level === "LOCAL_QUORUM") return counts.length === 1 && typeof replication !== "number";
-  const acknowledged = typeof level === "number" ? level : ["ONE", "TWO", "THREE"].indexOf(level) + 1;
+  const acknowledged = fixedCountOf(level) ?? 0;
   return 2 * acknowledged >= counts.reduce((sum, count) => sum + count, 0);
+}
+
+function isBelowQuorum(typed: string, { replication }: ClusterStatus["defaults"]): boolean {
+  const level = /^[1-9]\d*$/.test(typed) ? Number(typed) : (typed.toUpperCase() as Level);
+  const count = fixedCountOf(level);
+  return count !== undefined && 2 * count <= totalOf(replication as Replication);
 }
 
 class Clearing {

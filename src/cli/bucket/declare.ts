@@ -20,8 +20,8 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
     .option("--cells <type>", "in a row bucket: the type of its cells")
     .option("--writes <how>", "agreed: each write is decided by consensus (Paxos), for compare-and-set and locks")
     .option("--replication <replicas>", "a number, or such as dc1:3,dc2:2 (default: that of the defaults)")
-    .option("--read <level>", "the default consistency level of reads")
-    .option("--write <level>", "the default consistency level of writes")
+    .option("--read <level>", "the default consistency level of reads (default: it follows the cluster's)")
+    .option("--write <level>", "the default consistency level of writes (default: it follows the cluster's)")
     .option("--ttl <duration>", "how long values live, such as 60s")
     .option("--coalesce <duration>", "for counters: how long increments wait for others, such as 5ms")
     .option("--client-stamps", "for registers: clients may set the timestamps of their writes")
@@ -47,7 +47,7 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
     .option("-y, --yes", "do not ask")
     .option(
       "--consistency <level>",
-      "how many replicas must answer (default: QUORUM, or ALL if the bucket's writes need no majority)",
+      "how many replicas must answer (default: the bucket's levels, but at least QUORUM; ALL if its writes need no majority)",
     );
   withClusterOptions(clear).action(async (name, options) =>
     onExit(await (await import("./clear.js")).clearBucket(name, options)),

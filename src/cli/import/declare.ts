@@ -32,7 +32,7 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     .option("--columns <names>", "names of the columns of a CSV file, in place of its own: id,name,city")
     .option("--header-line <number>", "the line of a CSV file that names the columns; 0: there is none")
     .option("--rejected <file>", "write the records that were not stored to this file, with the reasons")
-    .addOption(WRITE_LEVEL().default("QUORUM"))
+    .option("--consistency <level>", `${WRITE_LEVEL().description} (default: the bucket's, but at least QUORUM)`)
     .option("--concurrency <count>", "how many records to send at the same time", "1024")
     .option("--resume", "continue where an earlier run of the same import ended")
     .option("--state <file>", "where to keep the checkpoint (default: FILE.murmur-import)");

@@ -17,6 +17,7 @@ import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { checkBucket, countOf } from "../arguments.js";
 import { bucketSettingsIn } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
+import { atLeastQuorum } from "../connection/default-level.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import type { Write } from "../export/exported.js";
 import { inOneLine } from "../output/one-line.js";
@@ -208,7 +209,7 @@ interface ImportOptions extends ClusterOptions {
   readonly columns?: string;
   readonly headerLine?: string;
   readonly rejected?: string;
-  readonly consistency: string;
+  readonly consistency?: string;
   readonly concurrency: string;
   readonly state?: string;
   readonly resume?: boolean;
@@ -249,7 +250,8 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     window: found === undefined ? windowFor(identity.fileBytes, recordsMax) : found.window,
     name: found?.name ?? `import-${randomBytes(NAME_BYTES).toString("hex")}`,
   };
-  return runImport({ plan, source, records, identity, statePath, found, cluster, options });
+  const level = options.consistency ?? atLeastQuorum(status, options.bucket, ["write"]);
+  return runImport({ plan, source, records, identity, statePath, found, cluster, level, options });
 }
 
 interface Preparation {
@@ -260,16 +262,17 @@ interface Preparation {
   readonly statePath: string | undefined;
   readonly found: Checkpoint | undefined;
   readonly cluster: Cluster;
+  readonly level: string;
   readonly options: ImportOptions;
 }
 
 async function runImport(preparation: Preparation): Promise<ExitCode> {
-  const { plan, source, records, identity, statePath, found, cluster, options } = preparation;
+  const { plan, source, records, identity, statePath, found, cluster, level, options } = preparation;
   const begin = found ?? START;
   const stopping = new AbortController();
   // Each batch that waits has a listener on the signal.
   setMaxListeners(0, stopping.signal);
-  const sender = new Sender(cluster, options.consistency, stopping.signal);
+  const sender = new Sender(cluster, level, stopping.signal);
   const rejectedFile =
     options.rejected === undefined ? undefined : new RejectedFile(options.rejected, found?.rejectedBytes);
   const save = () => {
@@ -377,8 +380,8 @@ const START: Progress = { place: { line: 1 }, records: 0, failed: 0 };
 
 function checkOptions(options: ImportOptions): number {
   checkBucket(options.bucket);
-  const level = options.consistency.toUpperCase();
-  if (!(LEVEL_NAMES as readonly string[]).includes(level) && !/^[1-9]\d{0,3}$/.test(level)) {
+  const level = options.consistency?.toUpperCase();
+  if (level !== undefined && !(LEVEL_NAMES as readonly string[]).includes(level) && !/^[1-9]\d{0,3}$/.test(level)) {
     throw usage(`--consistency: expected one of ${LEVEL_NAMES.join(", ")} or a number, found ${options.consistency}`);
   }
   return countOf("--concurrency", options.concurrency, CONCURRENCY_MAX);

@@ -6,6 +6,8 @@
  * counts the ready replicas that each partition would have left.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Level } from "../../core/config/limits.js";
+import { planFor } from "../../core/coordinator/quorum.js";
 import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
 import type { ClusterStatus, HintsReport, RingStatus } from "../../server/http/reports/reports.js";
 import { isLocalUrl } from "../../util/network.js";
@@ -40,7 +42,8 @@ interface Shortage {
 export async function okToStop(stopped: readonly string[], options: OkToStopOptions): Promise<ExitCode> {
   const isDisk = options.disk === true;
   const cluster = await openCluster(options);
-  const { nodes } = await askJson<ClusterStatus>(cluster, "/v1/cluster");
+  const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
+  const { nodes } = status;
   const ids = nodes.map(({ node }) => node);
   const outside = stopped.every((id) => ids.includes(id)) ? [] : await nonMembers(cluster);
   checkNodeIds(stopped, [...ids, ...outside.map(({ node }) => node)]);
@@ -70,7 +73,39 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
       paint("green", isDisk ? `all data survive without the disks of ${names}` : `QUORUM goes on without ${names}`),
     );
   if (ok && isDisk && forQuorum.length > 0) say(`QUORUM does not go on while ${names} are down`);
+  if (ok && stopped.some((id) => ids.includes(id))) warnOfStrongerLevels(status, placements, isLeft);
   return ok ? EXIT.ok : EXIT.failure;
+}
+
+/**
+ * Names the buckets whose own levels would fail although QUORUM goes on. That leaves the answer a yes, or no node of a
+ * cluster with a bucket at ALL could ever be restarted.
+ */
+function warnOfStrongerLevels(
+  { buckets = [], defaults, nodes }: ClusterStatus,
+  placements: RingStatus["placements"],
+  isLeft: (node: string) => boolean,
+): void {
+  const owners = new Map(
+    nodes.map(({ node, datacenter }) => [node, { node, datacenter, alive: isLeft(node), avoided: false }]),
+  );
+  const fails = (level: Level, ids: readonly string[]): boolean => {
+    // A local level has to go on in each datacenter.
+    const everywhere = level === "LOCAL_QUORUM" ? "EACH_QUORUM" : level;
+    const plan = planFor(
+      everywhere,
+      ids.flatMap((id) => owners.get(id) ?? []),
+      { self: "", datacenter: "" },
+    );
+    return !plan.ok && plan.kind === "unavailable";
+  };
+  for (const { bucket, consistency, placement = 0 } of [...buckets, { ...defaults, bucket: undefined }]) {
+    const failing = Object.entries(consistency ?? {})
+      .filter(([, level]) => level !== "QUORUM" && placements[placement]?.owners.some((ids) => fails(level, ids)))
+      .map(([use, level]) => `${use}s at ${level}`);
+    const where = bucket === undefined ? "buckets that are not declared" : `the bucket ${bucket}`;
+    if (failing.length > 0) say(`warning: in ${where}, ${failing.join(" and ")} fail meanwhile`);
+  }
 }
 
 /** The nodes that have left or wait to be added. A cluster without a log has none. */
