@@ -53,7 +53,8 @@ export function conditionalWriteRefusal(headers: IncomingHttpHeaders): Problem |
 
 /** The end of the refusal of a header or field that only agreed buckets support. */
 export const ONLY_AGREED =
-  "is for keys of a bucket with `writes: agreed` in cluster.yaml: elsewhere two replicas could decide differently";
+  "is for keys of a bucket with `writes: agreed`: elsewhere two replicas could decide differently. " +
+  "A bucket that has held a key cannot become one, so make a new one: `murmur bucket create NAME --writes agreed`";
 
 /**
  * The condition of a PUT or DELETE, or undefined if it has none. The ETags of agreed buckets are contexts, so they name
