@@ -85,6 +85,8 @@ function indexNamed({ node, config }: Edge, bucket: string, name: string): Index
   const indexes = node.features().get(bucket)?.indexes ?? [];
   const index = indexes.find((each) => each.name === name);
   if (index !== undefined) return index;
+  const typeFault = indexRefusal(config.buckets.get(bucket) ?? config.defaults);
+  if (typeFault !== undefined) return new Problem("no-such-index", typeFault);
   if (declaredFields(config.buckets, bucket, name) === undefined) return noSuchIndex(bucket, name, indexes);
   return new Problem("index-building", `the index ${name} of ${bucket} is not in effect yet: ${node.whyNotInEffect()}`);
 }
