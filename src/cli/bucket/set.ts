@@ -24,7 +24,8 @@ export async function setBucket(name: string, options: SetOptions): Promise<Exit
   checkBucket(name);
   const isOn = IS_ON.get(String(options.feed));
   if (isOn === undefined) {
-    const others = "other settings of a bucket are changed in cluster.yaml";
+    const others =
+      "other settings of a bucket are changed in cluster.yaml, where it must keep its type and its kind of writes";
     const mistake =
       options.feed === undefined
         ? `give --feed on or --feed off; ${others}`

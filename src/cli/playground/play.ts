@@ -36,7 +36,7 @@ export class Play {
     this.watch = new Watch(stage, send, BUCKET);
     const { type, isAgreed } = buckets.get(BUCKET) ?? defaults;
     if (type === "register" && !isAgreed) return;
-    this.trouble = `To send requests from here, add \`${BUCKET}: { type: register }\` to the buckets of your cluster file, and start again.`;
+    this.trouble = `To send requests from here, add \`${BUCKET}: { type: register }\` to the buckets of your cluster file, and start again. That works only if the bucket has never held a key.`;
   }
 
   async look(hasTraffic: boolean): Promise<PlayScene> {

@@ -52,7 +52,7 @@ async function check(client: MurmurClient, needed: readonly NeededBucket[]): Pro
       ({ name, type, isAgreed }) =>
         `  murmur bucket create ${name} --type ${type}${isAgreed ? " --writes agreed" : ""}`,
     ),
-    "If these names have other uses, choose others with the option `buckets`.",
+    "That works only for new names: a bucket that was created or has held a key keeps its type. The option `buckets` chooses other names.",
   ].join("\n");
   throw new MurmurError({ code: "wrong-buckets", detail });
 }

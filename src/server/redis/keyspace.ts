@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import {
+  BEFORE_EXACT,
   type BucketConfig,
   EXACT_BUCKET,
   EXACT_LINE,
@@ -138,8 +139,9 @@ export class Keyspace {
     const kind = this.kindOf(bucket);
     if (needs === "agreement" && kind !== "agreed") {
       const rule = db === 0 ? "a rule of redis" : `a rule of redis with db: ${db}`;
-      const forOne = `give this key a bucket with writes: agreed, by ${rule} in cluster.yaml`;
-      const remedy = bucket === REDIS_BUCKET ? `make all keys exact with the line ${EXACT_LINE}, or ${forOne}` : forOne;
+      const forOne = `give this key a new bucket with writes: agreed, by ${rule} in cluster.yaml`;
+      const forAll = `make all keys exact with the line ${EXACT_LINE} (${BEFORE_EXACT})`;
+      const remedy = bucket === REDIS_BUCKET ? `${forAll}, or ${forOne}` : forOne;
       throw unsupported(`${command} needs an agreed bucket, or two clients could both succeed: ${remedy}`);
     }
     if (needs === "merges" && kind === "register") {

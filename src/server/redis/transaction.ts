@@ -5,7 +5,7 @@
  * answer to it for a list of replies, and waits for these until its socket times out.
  */
 
-import { EXACT_LINE } from "../../core/config/cluster.js";
+import { BEFORE_EXACT, EXACT_LINE } from "../../core/config/cluster.js";
 import { TRANSACTION_KEYS_MAX } from "../../core/coordinator/transaction-api.js";
 import { TOO_LARGE } from "./atomic-changes.js";
 import { type Call, DECIDES, type Plan, type Step } from "./command.js";
@@ -14,7 +14,7 @@ import { asRefusal, Refusal, unsupported } from "./reply.js";
 import type { Session } from "./session.js";
 
 const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot:";
-const ONLY_EXACT = `unless all its keys are exact, by the line ${EXACT_LINE} in cluster.yaml`;
+const ONLY_EXACT = `unless all its keys are exact, by the line ${EXACT_LINE} in cluster.yaml (${BEFORE_EXACT})`;
 export const ONE_KEY: Refusal = new Refusal(`${CROSS_SLOT} a transaction with WATCH has one key, ${ONLY_EXACT}`);
 const SEVERAL_KEYS = new Refusal(
   `${CROSS_SLOT} a transaction has one key, ${ONLY_EXACT}; with redis: { multi: ordered } others run as a pipeline`,

@@ -65,12 +65,13 @@ async function missingFeed({ edge, bucket, query }: ChangesCall): Promise<Proble
     await Promise.race([new Promise((resolve) => clusterLog.read(resolve)), late]);
   }
   if (hasFeed()) return undefined;
-  if (edge.bucket(bucket).feed !== true) return noFeed(bucket);
+  const { feed } = edge.bucket(bucket);
+  if (feed === false) return noFeed(bucket, "change its `feed: false` to true in cluster.yaml, and restart all nodes");
+  if (feed === undefined) return noFeed(bucket);
   return new Problem("unavailable", `the feed of ${bucket} is not on yet: ${edge.node.whyNotInEffect()}`);
 }
 
-function noFeed(bucket: string): Problem {
-  const remedy = `run \`murmur bucket set ${bucket} --feed on\`, or give it \`feed: true\` in cluster.yaml`;
+function noFeed(bucket: string, remedy = `run \`murmur bucket set ${bucket} --feed on\``): Problem {
   return new Problem("no-feed", `the bucket ${bucket} has no feed: ${remedy}`);
 }
 

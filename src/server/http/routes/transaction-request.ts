@@ -103,7 +103,7 @@ function checkAgreed(edge: Edge, bucket: string, place: string): void {
   const unknown = edge.unknownBucket(bucket);
   if (unknown !== undefined) throw refuseWith(unknown);
   if (edge.bucket(bucket).isAgreed) return;
-  const detail = `${place}: the bucket ${quoted(bucket)} is not agreed; transactions are for buckets with \`writes: agreed\``;
+  const detail = `${place}: the bucket ${quoted(bucket)} is not agreed; transactions are for buckets with \`writes: agreed\`, so make a new one: \`murmur bucket create NAME --writes agreed\``;
   throw refuseWith(new Problem("type-mismatch", detail));
 }
 
