@@ -112,5 +112,7 @@ test("git and npm ignore the data folder", () => {
 
 test("with the package's own cluster file, the data are in the project too", () => {
   const file = join(modules, "murmurdb", "cluster.yaml");
+  // The stored data belong to a cluster of another name, so the check would refuse them.
+  rmSync(join(project, "data"), { recursive: true, force: true });
   assert.equal(JSON.parse(npx(["config", "check", file, "--json"])).data, join(project, "data"));
 });

@@ -31,7 +31,7 @@ async function hosts(context: TestContext) {
   /** Runs a command on a host whose file has these nodes. Returns the exit code and all output as one text. */
   const runWithFile = async (nodes: number[], words: string, more = "") => {
     const file = join(folder, "cluster.yaml");
-    writeFileSync(file, textOf(nodes, more));
+    writeFileSync(file, withPace(textOf(nodes, more), DETECTS_FAILURES));
     const { code, stdout, stderr } = await murmur([...words.split(" "), "--config", file]);
     return `${code} ${stdout}${stderr}`;
   };
