@@ -174,7 +174,7 @@ export class Proposer {
     const { row } = this;
     const ask = (node: NodeId, onReply: OnReply) =>
       this.parts.call(node, { kind: "prepare", rows: [{ row, ballot }] }, this.remainingMs, onReply);
-    this.askAll([this.acceptors.prepareSet], ask, onMajority, () => {});
+    this.askAcceptors([this.acceptors.prepareSet], ask, onMajority, () => {});
   }
 
   /** Goes on after a majority has promised the ballot, and told what it has. */
@@ -214,7 +214,7 @@ export class Proposer {
         this.broadcastDecided(state);
         this.finish(answers, ballot === undefined ? undefined : { ballot, step, state });
       };
-      this.askAll(acceptSets, ask, onAccepted, onOutbidByAll);
+      this.askAcceptors(acceptSets, ask, onAccepted, onOutbidByAll);
     });
   }
 
@@ -245,7 +245,7 @@ export class Proposer {
    * Asks all owners, and begins again under a higher ballot when a set can have no majority any more, or is late.
    * `onOutbidByAll` is called if none of the owners has done anything, nor will.
    */
-  private askAll(
+  private askAcceptors(
     sets: Acceptors["acceptSets"],
     ask: (node: NodeId, onReply: OnReply) => void,
     onMajority: OnMajority,

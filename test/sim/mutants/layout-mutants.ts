@@ -35,7 +35,7 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
   {
     name: "accepts-in-one-layout",
     defect: "a change of an agreed cell is decided by the asked owners alone",
-    edits: [{ file: PROPOSER, find: "this.askAll(acceptSets, ", replace: "this.askAll(acceptSets.slice(0, 1), " }],
+    edits: [{ file: PROPOSER, find: "this.askAcceptors(acceptSets, ", replace: "this.askAcceptors(acceptSets.slice(0, 1), " }],
     killedBy: [REQUESTS, "an agreed write needs a majority"],
   },
   {

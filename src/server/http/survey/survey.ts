@@ -46,7 +46,7 @@ export class Survey {
 
   /** All that the first screen of the dashboard shows, with so many seconds of each node. */
   async overview(secondsMax: number): Promise<Overview> {
-    const { reports: vitals, missing } = await this.askAll("vitals", secondsMax);
+    const { reports: vitals, missing } = await this.gather("vitals", secondsMax);
     const { reports, wallMs } = this.edge;
     const cluster = reports.cluster();
     const ring = cluster.nodes.some(({ state }) => state === "down") ? reports.ring() : undefined;
@@ -56,25 +56,25 @@ export class Survey {
   }
 
   async top(): Promise<ClusterTop> {
-    const { reports, missing } = await this.askAll("top", TOP_KEYS);
+    const { reports, missing } = await this.gather("top", TOP_KEYS);
     const keys = sumHotKeys(reports).slice(0, TOP_KEYS);
     return { node: this.edge.node.self, keys, missing };
   }
 
   async conflicts(bucket: string | undefined, itemsMax: number): Promise<ClusterConflicts> {
-    const { reports, missing } = await this.askAll("conflicts", itemsMax, bucket);
+    const { reports, missing } = await this.gather("conflicts", itemsMax, bucket);
     const all = reports.flatMap(({ node, conflicts }) => conflicts.map((each) => ({ ...each, noticedBy: node })));
     const conflicts = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at)).slice(0, itemsMax);
     return { node: this.edge.node.self, conflicts, missing };
   }
 
   async indexes(bucket: string | undefined): Promise<IndexesReport> {
-    const { reports, missing } = await this.askAll("indexes", 0, bucket);
+    const { reports, missing } = await this.gather("indexes", 0, bucket);
     const indexes = joinIndexes(this.edge, reports).filter((index) => bucket === undefined || index.bucket === bucket);
     return { node: this.edge.node.self, indexes, missing };
   }
 
-  private async askAll<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {
+  private async gather<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {
     const { self, peers } = this.edge.node;
     const question = { subject, bucket, itemsMax };
     const others = peers.members().filter(({ node }) => node !== self);
