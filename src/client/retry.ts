@@ -7,6 +7,7 @@
  * repeated, because it counts once.
  */
 
+import { type Backoff, fullJitterMs } from "../util/backoff.js";
 import { asBuffer } from "../util/bytes.js";
 import { fraction, type Random } from "../util/seeded-random.js";
 import type { HttpOutcome } from "./connection/messages.js";
@@ -72,16 +73,9 @@ export function isSilenceConclusive(silenceMs: number, timeoutMs: number): boole
   return silenceMs >= CONCLUSIVE_SHARE * timeoutMs;
 }
 
-/** After so many doublings a millisecond is longer than any timer. */
-const DOUBLINGS_MAX = 32;
-
-/** The wait before a retry: random, from 0 to a bound that doubles with each retry (full jitter, Brooker 2015). */
-export function backoffMs(
-  retries: number,
-  limits: Pick<ClientLimits, "backoffMs" | "backoffMsMax">,
-  random: Random,
-): number {
-  return fraction(random) * Math.min(limits.backoffMsMax, limits.backoffMs * 2 ** Math.min(retries, DOUBLINGS_MAX));
+/** The wait before a retry. */
+export function backoffMs(retries: number, backoff: Backoff, random: Random): number {
+  return fullJitterMs(retries, backoff, fraction(random));
 }
 
 /** With these codes, `mayHaveApplied` in the node's answer is reliable. */

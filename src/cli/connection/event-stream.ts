@@ -3,6 +3,7 @@
  */
 
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
+import { equalJitterMs } from "../../util/backoff.js";
 import { EventParser } from "../../util/event-parser.js";
 import type { Target } from "./cluster.js";
 import { EXPECTATION_FAILED, OtherCluster } from "./expected-cluster.js";
@@ -25,8 +26,7 @@ interface EventFollowerHost {
 
 /** Longer than two heartbeats of a node: its machine, or the network, is gone. */
 const SILENCE_MS_MAX = 35_000;
-const BACKOFF_MS_MIN = 250;
-const BACKOFF_MS_MAX = 4000;
+const BACKOFF = { backoffMs: 250, backoffMsMax: 4000 };
 const EVENT_CHARACTERS_MAX = 4 * 1024 * 1024;
 const REFUSAL_CHARACTERS_MAX = 16_384;
 
@@ -34,7 +34,7 @@ const REFUSAL_CHARACTERS_MAX = 16_384;
 export class EventFollower {
   private sent: ClientRequest | undefined;
   private retry: NodeJS.Timeout | undefined;
-  private backoffMs = BACKOFF_MS_MIN;
+  private retries = 0;
   private isStopped = false;
 
   constructor(
@@ -82,7 +82,7 @@ export class EventFollower {
   }
 
   private read(response: IncomingMessage, lose: (loss: Loss) => void): void {
-    this.backoffMs = BACKOFF_MS_MIN;
+    this.retries = 0;
     this.host.onOpen();
     const parser = new EventParser((name, data) => {
       const event = parsed(data);
@@ -99,8 +99,7 @@ export class EventFollower {
 
   /** Half of the wait is random, so that many followers do not come back at the same moment. */
   private retryLater(): void {
-    const waitMs = this.backoffMs * (0.5 + Math.random() / 2);
-    this.backoffMs = Math.min(BACKOFF_MS_MAX, 2 * this.backoffMs);
+    const waitMs = equalJitterMs(this.retries++, BACKOFF, Math.random());
     this.retry = setTimeout(() => this.start(), waitMs);
   }
 }

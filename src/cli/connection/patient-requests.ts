@@ -2,13 +2,15 @@
  * The requests of commands that go through a whole bucket. One that the cluster cannot serve at present is repeated for
  * some seconds, and one that has more items than a node takes is sent again with fewer.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
+import { equalJitterMs } from "../../util/backoff.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { type Cluster, type ClusterRequest, jsonOf, limitFromRefusal, problemFailure } from "./cluster.js";
 
 const PAGE_ITEMS = 1000;
 const ATTEMPTS_MAX = 8;
-const BACKOFF_MS = 100;
+const BACKOFF = { backoffMs: 100, backoffMsMax: Number.POSITIVE_INFINITY };
 
 /** A page of `GET /v1/buckets/{bucket}/keys`. */
 export interface KeyPage {
@@ -57,5 +59,5 @@ export class PatientRequests {
 
 /** Waits before the next attempt, the longer the more attempts have failed. */
 export function backOff(failedAttempts: number): Promise<void> {
-  return sleep(BACKOFF_MS * 2 ** failedAttempts * (0.5 + Math.random() / 2));
+  return sleep(equalJitterMs(failedAttempts, BACKOFF, Math.random()));
 }

@@ -5,9 +5,11 @@
  * call's time, and an import must outlast a restart of the cluster. So what has failed for a reason outside the record is
  * tried again, up to ATTEMPTS_MAX times.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { BinaryKey } from "../../client/batch.js";
 import { type BatchChange, type BatchPut, type MurmurClient, MurmurError } from "../../client/client.js";
+import { equalJitterMs } from "../../util/backoff.js";
 import type { Cluster } from "../connection/cluster.js";
 import { EXPECTATION_FAILED, OtherCluster } from "../connection/expected-cluster.js";
 import { clientOf, commandFailureOf } from "../connection/library.js";
@@ -19,8 +21,7 @@ export type Item = (BatchPut | BatchChange) & BinaryKey;
 type Refusal = string | undefined;
 
 const ATTEMPTS_MAX = 20;
-const BACKOFF_MS_MIN = 50;
-const BACKOFF_MS_MAX = 2000;
+const BACKOFF = { backoffMs: 50, backoffMsMax: 2000 };
 const CALL_MS_MAX = 10_000;
 
 /**
@@ -66,7 +67,7 @@ export class Sender {
         );
       }
       left = failed.map(([item]) => item);
-      await sleep(backoffMs(attempt), undefined, { signal: this.stop });
+      await sleep(equalJitterMs(attempt - 1, BACKOFF, Math.random()), undefined, { signal: this.stop });
     }
   }
 
@@ -110,12 +111,4 @@ export class Sender {
 /** Whether the record itself is refused. Without a status, `bad-request` comes from the library's own checks. */
 function isRefusal({ status = 0, code }: MurmurError): boolean {
   return REFUSED.has(status) || code === "bad-request" || code === "too-many-ids";
-}
-
-/**
- * The backoff doubles with each attempt. Up to half of it is jitter, so that records are not all sent again at the same
- * moment.
- */
-function backoffMs(attempt: number): number {
-  return Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** (attempt - 1)) * (0.5 + Math.random() / 2);
 }

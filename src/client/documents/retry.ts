@@ -1,7 +1,9 @@
 /**
  * How the adapters call the store, sit out its outages, and report what no caller waits for.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
+import { fullJitterMs } from "../../util/backoff.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { MurmurError } from "../errors.js";
 import { isTransient } from "../retry.js";
@@ -9,8 +11,7 @@ import { isTransient } from "../retry.js";
 /** Reads meet writes only at QUORUM, whatever the default level of a bucket is. */
 export const CALL = { consistency: "QUORUM", timeoutMs: 5000 } as const;
 
-const WAIT_MS_MIN = 20;
-const WAIT_MS_MAX = 1000;
+const BACKOFF = { backoffMs: 20, backoffMsMax: 1000 };
 
 /** Whether an error is an outage. Its code decides, because the client may come from another copy of this package, such as that for CommonJS. */
 export function isOutage(error: unknown): boolean {
@@ -19,7 +20,7 @@ export function isOutage(error: unknown): boolean {
 
 /** Waits before the next attempt: at random, and the longer the more have failed. */
 export function backOff(failures: number): Promise<void> {
-  return sleep(Math.random() * Math.min(WAIT_MS_MAX, WAIT_MS_MIN * 2 ** failures));
+  return sleep(fullJitterMs(failures, BACKOFF, Math.random()));
 }
 
 /** Repeats a call that fails by an outage, as long as `goesOn` says so. */
