@@ -4,13 +4,15 @@
  * If a merge fails, takes too long or has to wait too long, the caller gets no merged value, and clients get the
  * siblings.
  */
+
 import { pathToFileURL } from "node:url";
-import type { Worker } from "node:worker_threads";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { Log, Meter } from "../../core/ports.js";
+import { backoffBoundMs } from "../../util/backoff.js";
 import { ThreadFile } from "../system/threads.js";
+import { UserCodeThread } from "../system/user-code-thread.js";
 import type { MergeReply, MergeRequest } from "./worker.js";
 
 interface MergerHost {
@@ -24,15 +26,15 @@ type OnMerged = (content: Content | undefined) => void;
 interface Call {
   readonly order: MergeRequest;
   readonly onMerged: OnMerged;
-  timer: NodeJS.Timeout;
+  /** Ends the wait in the queue. */
+  readonly timer: NodeJS.Timeout;
 }
 
 type Result = "merged" | "failed" | "timeout" | "busy";
 
 const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
 const START_MS_MAX = 10_000;
-const BACKOFF_MS_MIN = 100;
-const BACKOFF_MS_MAX = 10_000;
+const BACKOFF = { backoffMs: 100, backoffMsMax: 10_000 };
 const WARNING_INTERVAL_MS = 10_000;
 const MIB = 1024 * 1024;
 
@@ -44,16 +46,17 @@ const MIB = 1024 * 1024;
  * thread for each read.
  */
 class Merger {
-  private worker: Worker | undefined;
+  private readonly thread = new UserCodeThread<MergeRequest, MergeReply>(THREAD, {
+    onMessage: (message) => this.onMessage(message),
+    onBroken: (reason, isLate) => this.onBroken(isLate ? "timeout" : "failed", `${this.file}: ${reason}`),
+  });
   /** Whether the last attempt to start a thread gave one. */
   private couldStart = true;
-  private isReady = false;
-  private isClosed = false;
   private running: Call | undefined;
   private readonly queue: Call[] = [];
-  /** The timeout for the start of a thread, or the pause before the next start. */
+  /** The pause before the next start. */
   private startTimer: NodeJS.Timeout | undefined;
-  private backoffMs = BACKOFF_MS_MIN;
+  private restarts = 0;
   private warnedMs = Number.NEGATIVE_INFINITY;
   private onOpened: ((refusal?: string) => void) | undefined;
 
@@ -71,17 +74,15 @@ class Merger {
   /** Queues a merge. `onMerged` is called once, with undefined if there is no merged value. */
   merge(order: MergeRequest, onMerged: OnMerged): void {
     const { limits } = this.host;
-    const hasThread = this.isReady || this.worker !== undefined;
-    if (this.isClosed || !hasThread || this.queue.length >= limits.mergesPendingMax) return this.end(onMerged, "busy");
+    if (!this.thread.isStarted || this.queue.length >= limits.mergesPendingMax) return this.end(onMerged, "busy");
     const call: Call = { order, onMerged, timer: setTimeout(() => this.onWaited(call), limits.mergeMsMax) };
     this.queue.push(call);
     this.next();
   }
 
   close(): void {
-    this.isClosed = true;
     clearTimeout(this.startTimer);
-    this.stopWorker();
+    this.thread.stop();
     this.onOpened = undefined;
     for (const call of [...this.takeRunning(), ...this.queue.splice(0)]) this.endCall(call, "busy");
   }
@@ -90,44 +91,29 @@ class Merger {
     const { mergeHeapBytesMax } = this.host.limits;
     const options = {
       workerData: pathToFileURL(this.file).href,
-      argv: [],
-      execArgv: [],
-      env: {},
       stdout: true,
       stderr: true,
       resourceLimits: { maxOldGenerationSizeMb: mergeHeapBytesMax / MIB, maxYoungGenerationSizeMb: 8 },
     };
-    /** Ignores events of a thread that was replaced, and all events after `close`. */
-    const ifCurrent = (then: () => void) => {
-      if (this.worker === worker && !this.isClosed) then();
-    };
-    const worker = THREAD.start<MergeReply>(options, {
-      onMessage: (message) => ifCurrent(() => this.onMessage(message)),
-      onEnd: (reason) => ifCurrent(() => this.onBroken("failed", `${this.file}: ${reason}`)),
-    });
-    this.worker = worker;
+    const worker = this.thread.start(options);
     // The operator has to hear at once that there is no new thread, though the end of the last one was just logged.
     if (worker === undefined && this.couldStart) this.warnedMs = Number.NEGATIVE_INFINITY;
     this.couldStart = worker !== undefined;
     if (worker === undefined) return;
     // The output of the function goes to stderr, because stdout is for data.
     for (const stream of [worker.stdout, worker.stderr]) stream.on("data", (chunk) => process.stderr.write(chunk));
-    const sentence = `${this.file}: loading it took longer than ${START_MS_MAX / 1000} s`;
-    this.startTimer = setTimeout(() => ifCurrent(() => this.onBroken("timeout", sentence)), START_MS_MAX);
+    this.thread.expectMessage(START_MS_MAX, `loading it took longer than ${START_MS_MAX / 1000} s`);
   }
 
   private onMessage(message: MergeReply): void {
-    if (!this.isReady) {
+    const [call] = this.takeRunning();
+    if (call === undefined) {
       if (message.kind === "failed") return this.onBroken("failed", message.sentence);
-      clearTimeout(this.startTimer);
-      this.isReady = true;
-      this.worker?.unref();
+      this.thread.unref();
       this.reportOpened();
       return this.next();
     }
-    const [call] = this.takeRunning();
-    if (call === undefined || message.kind === "ready") return;
-    this.backoffMs = BACKOFF_MS_MIN;
+    this.restarts = 0;
     if (message.kind === "failed") this.warn(message.sentence);
     const content = message.kind === "merged" ? this.withinLimit(message.content) : undefined;
     this.endCall(call, content === undefined ? "failed" : "merged", content);
@@ -142,15 +128,14 @@ class Merger {
   }
 
   private next(): void {
-    if (!this.isReady || this.running !== undefined) return;
+    if (!this.thread.isReady || this.running !== undefined) return;
     const call = this.queue.shift();
     if (call === undefined) return;
     clearTimeout(call.timer);
     this.running = call;
     const { mergeMsMax } = this.host.limits;
-    const sentence = `${this.file}: no answer in ${mergeMsMax} ms (mergeMsMax); its thread is ended`;
-    call.timer = setTimeout(() => this.onBroken("timeout", sentence), mergeMsMax);
-    this.worker?.postMessage(call.order);
+    this.thread.expectMessage(mergeMsMax, `no answer in ${mergeMsMax} ms (mergeMsMax); its thread is ended`);
+    this.thread.post(call.order);
   }
 
   /** Ends a call that has waited too long in the queue. */
@@ -165,14 +150,12 @@ class Merger {
    */
   private onBroken(result: Result, sentence: string): void {
     const [call] = this.takeRunning();
-    this.stopWorker();
-    clearTimeout(this.startTimer);
+    this.thread.stop();
     if (this.onOpened !== undefined) {
       this.reportOpened(sentence);
     } else {
       this.warn(sentence);
-      this.startTimer = setTimeout(() => this.start(), this.backoffMs).unref();
-      this.backoffMs = Math.min(BACKOFF_MS_MAX, 2 * this.backoffMs);
+      this.startTimer = setTimeout(() => this.start(), backoffBoundMs(this.restarts++, BACKOFF)).unref();
     }
     const waiting = this.queue.splice(0);
     if (call !== undefined) this.endCall(call, result);
@@ -189,13 +172,6 @@ class Merger {
     const calls = this.running === undefined ? [] : [this.running];
     this.running = undefined;
     return calls;
-  }
-
-  private stopWorker(): void {
-    const { worker } = this;
-    this.worker = undefined;
-    this.isReady = false;
-    worker?.terminate().catch(() => {});
   }
 
   private endCall({ timer, onMerged }: Call, result: Result, content?: Content): void {

@@ -1,0 +1,88 @@
+/**
+ * A thread that runs code of users: a merge function, or Lua scripts. Such code may never return, and only the end of
+ * its thread stops it. So the thread has a deadline, and can be started anew.
+ */
+import type { Worker, WorkerOptions } from "node:worker_threads";
+import type { ThreadFile } from "./threads.js";
+
+export interface UserCodeListener<Reply> {
+  /** Each message ends the present deadline. */
+  onMessage(message: Reply): void;
+  /** The thread could not start, has ended, or has missed its deadline (`isLate`). It is stopped by now. */
+  onBroken(reason: string, isLate: boolean): void;
+}
+
+/** The code sees neither the arguments nor the environment of the node, which may hold secrets. */
+const ISOLATED = { argv: [], execArgv: [], env: {} };
+
+export class UserCodeThread<Request, Reply> {
+  /** The present start. Events of earlier ones are ignored. */
+  private present: { worker?: Worker | undefined; isReady: boolean } | undefined;
+  private deadline: NodeJS.Timeout | undefined;
+
+  constructor(
+    private readonly file: ThreadFile,
+    private readonly listener: UserCodeListener<Reply>,
+  ) {}
+
+  get isStarted(): boolean {
+    return this.present !== undefined;
+  }
+
+  /** Whether the thread has sent its first message, with which it ends its start. */
+  get isReady(): boolean {
+    return this.present?.isReady === true;
+  }
+
+  /** Returns undefined if no thread can start. `onBroken` is then called soon after. */
+  start(options: WorkerOptions): Worker | undefined {
+    const started: typeof this.present = { isReady: false };
+    this.present = started;
+    started.worker = this.file.start<Reply>(
+      { ...ISOLATED, ...options },
+      {
+        onMessage: (message) => {
+          if (this.present !== started) return;
+          started.isReady = true;
+          this.clearDeadline();
+          this.listener.onMessage(message);
+        },
+        onEnd: (reason) => this.present === started && this.break(reason, false),
+      },
+    );
+    return started.worker;
+  }
+
+  post(request: Request): void {
+    this.present?.worker?.postMessage(request);
+  }
+
+  /** Stops the thread for this reason unless a message comes in time. A deadline that is running already stays. */
+  expectMessage(withinMs: number, reason: string): void {
+    if (this.deadline !== undefined) return;
+    // If the node itself has stood still, the thread's answer is there already, and is read before the immediate.
+    const timer = setTimeout(() => setImmediate(() => this.deadline === timer && this.break(reason, true)), withinMs);
+    this.deadline = timer;
+  }
+
+  /** From now on the thread does not keep the process alive. */
+  unref(): void {
+    this.present?.worker?.unref();
+  }
+
+  stop(): void {
+    this.clearDeadline();
+    this.present?.worker?.terminate().catch(() => {});
+    this.present = undefined;
+  }
+
+  private break(reason: string, isLate: boolean): void {
+    this.stop();
+    this.listener.onBroken(reason, isLate);
+  }
+
+  private clearDeadline(): void {
+    clearTimeout(this.deadline);
+    this.deadline = undefined;
+  }
+}
