@@ -121,7 +121,11 @@ test("the health check of the image finds a node that listens on one address alo
   assert.equal(await isHealthy("{ host: 127.0.0.3 }"), false);
 });
 
-test("Kubernetes: git takes no key and no token after the steps, also without the .gitignore that npm drops", async () => {
+test("Kubernetes: git takes no key and no token after the steps, also without the .gitignore that npm drops", async (context) => {
+  if (spawnSync("git", ["--version"]).status !== 0) {
+    assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", "git is not installed");
+    return context.skip("git is not installed");
+  }
   const folder = temporaryFolder();
   cpSync(new URL("deploy/kubernetes", ROOT), folder, { recursive: true });
   rmSync(join(folder, ".gitignore"));

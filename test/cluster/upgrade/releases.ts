@@ -4,6 +4,7 @@
  * A release is compiled once, into dist/releases/. It finds our node_modules above that folder, so nothing is installed.
  * A library that this release drops must therefore stay among the devDependencies while an earlier one needs it.
  */
+import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join, sep } from "node:path";
@@ -36,7 +37,9 @@ const root = fileURLToPath(new URL("../../../../", import.meta.url));
 export function reasonToSkip({ commit }: Release): string | undefined {
   if (existsSync(folderOf(commit))) return undefined;
   if (spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`], { cwd: root }).status === 0) return undefined;
-  return `git's history here lacks ${commit}: use a full clone, or run \`git fetch --unshallow\``;
+  const reason = `git's history here lacks ${commit}: use a full clone, or run \`git fetch --unshallow\``;
+  assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", reason);
+  return reason;
 }
 
 /** The folder with the package.json and the dist/ of a release. */
