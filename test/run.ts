@@ -1,5 +1,6 @@
 /**
- * `npm test` runs every *.test.ts, or with --long every *.long.ts.
+ * `npm test` runs every *.test.ts, or with --long every *.long.ts. The first long file that fails ends the run, unless
+ * --keep-going is given.
  *
  * The list is made from the sources, so that compiled files of deleted tests do not run. A test that hangs is ended
  * after a time limit and named, and all processes that it started end with it.
@@ -43,9 +44,14 @@ const TOGETHER = [
   ["core", "core/membership", "core/cluster-log", "core/node", "core/rpc", "core/ring"],
   ["core/crdt"],
 ];
+/** Long tests whose names begin so run first. They do the same each time, so a failure there is never a matter of luck. */
+const DETERMINISTIC = ["sim/", "core/crdt/", "core/agreement/", "core/coordinator/"];
+/** So many of the other long tests run at a time. */
+const PATIENT_AT_ONCE = 3;
+const SLOWEST_SHOWN = 10;
 /**
  * Long tests whose names begin so run alone: they use all cores, or count the requests that fail under load. All others
- * mostly wait, and pass on a busy machine, so two run at a time.
+ * mostly wait, and pass on a busy machine.
  */
 const ALONE = [
   "client/faults",
@@ -55,8 +61,6 @@ const ALONE = [
   "cluster/fuzz",
   "cluster/hosts/",
   "cluster/https",
-  "sim/mutants/mutants",
-  "sim/simulation",
   "cluster/torture",
   "cluster/upgrade/",
 ];
@@ -72,6 +76,7 @@ const V8_FLAGS = [
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const isLong = process.argv.includes("--long");
+const keepsGoing = process.argv.includes("--keep-going");
 const only = process.argv.slice(2).filter((word) => !word.startsWith("--"));
 
 const suffix = isLong ? ".long.ts" : ".test.ts";
@@ -113,27 +118,46 @@ function runShort(): Promise<number> {
 async function runLong(): Promise<number> {
   const failed: string[] = [];
   const failures: string[] = [];
+  const times: { readonly name: string; readonly seconds: number }[] = [];
   const endMs = performance.now() + LONG_MINUTES_MAX * MS_PER_MINUTE;
   const runInTurn = async (queue: string[]) => {
-    while (queue.length > 0 && !isInterrupted) {
+    while (queue.length > 0 && !isInterrupted && (keepsGoing || failed.length === 0)) {
       const name = queue.shift() as string;
       const startedMs = performance.now();
       const minutesMax = Math.min(LONG_FILE_MINUTES_MAX, (endMs - startedMs) / MS_PER_MINUTE);
       const { code, output } = minutesMax > 0 ? await runAndShow(name, minutesMax) : { code: 1, output: "" };
       const seconds = Math.round((performance.now() - startedMs) / 1000);
+      times.push({ name, seconds });
       if (code !== 0) failed.push(name);
       failures.push(...(output.match(FAILURE) ?? []));
       process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${seconds} s)\n`);
     }
   };
-  const alone = sources.filter((name) => ALONE.some((start) => name.startsWith(start)));
-  const patient = sources.filter((name) => !alone.includes(name));
-  await Promise.all([runInTurn(patient), runInTurn(patient)]);
-  await runInTurn(alone);
+  for (const { title, names, atOnce } of stagesOf(sources)) {
+    const startedMs = performance.now();
+    if (names.length === 0) continue;
+    await Promise.all(Array.from({ length: atOnce }, () => runInTurn(names)));
+    if (names.length > 0) break;
+    process.stderr.write(`the ${title} took ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
+  }
+  const slowest = times.sort((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
+  process.stderr.write(`slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds} s`).join(", ")}\n`);
   // The end of a long output is what one reads, and often all that is kept.
   for (const failure of failures) process.stdout.write(`${failure.slice(0, FAILURE_LENGTH_MAX)}\n`);
   if (failed.length > 0) process.stderr.write(`failed: ${failed.join(", ")}\n`);
   return failed.length === 0 && !isInterrupted ? 0 : 1;
+}
+
+function stagesOf(names: readonly string[]): { title: string; names: string[]; atOnce: number }[] {
+  const beginningWith = (starts: string[]) => names.filter((name) => starts.some((start) => name.startsWith(start)));
+  const deterministic = beginningWith(DETERMINISTIC);
+  const alone = beginningWith(ALONE);
+  const patient = names.filter((name) => !deterministic.includes(name) && !alone.includes(name));
+  return [
+    { title: "deterministic tests", names: deterministic, atOnce: 2 },
+    { title: "tests with real processes", names: patient, atOnce: PATIENT_AT_ONCE },
+    { title: "tests that run alone", names: alone, atOnce: 1 },
+  ];
 }
 
 /** Shows the output only at the end, so that it is not mixed with that of another run. */
