@@ -110,7 +110,7 @@ export class AtomicChanges {
       await step.prepare?.(draft);
       replies.push(await this.changes.slices.run(() => runStep(step, draft)));
     }
-    if (mayWrite(change)) await this.save(keys.values());
+    if (mayWrite(change)) await this.save([...keys.values()]);
     for (const [index, step] of change.steps.entries())
       this.counts.countReads([step], keyOf(change.targets[index]).draft);
     return replies.map((reply) => (typeof reply === "function" ? reply() : reply));
@@ -135,7 +135,8 @@ export class AtomicChanges {
     return keys;
   }
 
-  private async save(keys: Iterable<OpenKey>): Promise<void> {
+  /** Stores the drafts. If they are too large together, it tries their tight form: see `KeyChanges.agreedOp`. */
+  private async save(keys: readonly OpenKey[], isTight = false): Promise<void> {
     const writes: TransactionWrite[] = [];
     const checks: TransactionCheck[] = [];
     let bytes = 0;
@@ -144,8 +145,9 @@ export class AtomicChanges {
       const version = lastStampOf(view.context) ?? NO_VERSION;
       const condition = view === UNREAD ? undefined : ({ kind: "unchanged", version } as const);
       if (draft.changes.length > 0) {
-        const op = this.changes.agreedOp(target, draft);
+        const op = this.changes.agreedOp(target, draft, isTight);
         bytes += op.kind === "put" ? op.value.length : 0;
+        if (bytes > TRANSACTION_BYTES_MAX && !isTight) return this.save(keys, true);
         if (bytes > TRANSACTION_BYTES_MAX) throw TOO_LARGE;
         writes.push({ bucket, key, op, condition });
       } else if (condition !== undefined) checks.push({ bucket, key, condition });

@@ -10,6 +10,7 @@ import { PACKED_BYTES_MIN } from "../../core/crdt/partial-decoding.js";
 import { EditedEntries, type StoredEntries } from "../../core/crdt/redis-entries.js";
 import {
   type Collection,
+  contentOf,
   EXPIRY_MS_MAX,
   fromJson,
   isDecimal,
@@ -63,6 +64,12 @@ export function editedJsonOf(value: Value): Content {
   for (const [name, text] of added) write(name, text);
   writer.latin1(expiresAtMs === undefined ? "]}" : `],"expiresAtMs":${expiresAtMs}}`);
   return { contentType: VALUE_JSON, value: writer.finish() };
+}
+
+/** Returns the same as `contentOf`, whose size does not depend on the expiry, but copies as `editedJsonOf` does. */
+export function contentBesideExpiry(value: Value): Content {
+  if (value.type === "string") return contentOf(value);
+  return { ...editedJsonOf({ ...value, expiresAtMs: undefined }), expiresAtMs: value.expiresAtMs };
 }
 
 /** The room for new entries: most changes add less. */

@@ -17,7 +17,7 @@ import type { Edge } from "../http/server/edge.js";
 import type { Step } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
-import { editedJsonOf, lazyValueIn } from "./json-entries.js";
+import { contentBesideExpiry, editedJsonOf, lazyValueIn } from "./json-entries.js";
 import { type KeyTurn, KeyTurns } from "./key-turns.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal, type NodeRequests } from "./node-requests.js";
@@ -177,13 +177,12 @@ export class KeyChanges {
     return this.requests.write(target, level, { op, context, condition });
   }
 
-  /** The operation that stores a draft in an agreed bucket. The expiry is stored inside the value. */
-  agreedOp(target: Target, { value: drafted, nowMs }: Draft): Put | Delete {
+  /** The operation that stores a draft in an agreed bucket. `isTight` asks for the form with the fewest bytes. */
+  agreedOp(target: Target, { value: drafted, nowMs }: Draft, isTight = false): Put | Delete {
     const { ttlMs } = target.settings;
     const value = drafted && ttlMs ? { ...drafted, expiresAtMs: drafted.expiresAtMs ?? nowMs + ttlMs } : drafted;
     const { valueBytesMax } = this.edge.limits;
-    const isPlain = (value: Value) => value.type === "string" && value.expiresAtMs === undefined;
-    const op = value === undefined ? DELETE : put(isPlain(value) ? contentOf(value) : editedJsonOf(value));
+    const op = value === undefined ? DELETE : put(this.agreedContent(value, isTight));
     const bytes = op.kind === "put" ? op.value.length : 0;
     const isCollection = value !== undefined && value.type !== "string";
     if (bytes > valueBytesMax) {
@@ -194,6 +193,17 @@ export class KeyChanges {
     const { bucket, key } = target;
     if (isCollection) this.largeKeys.check({ bucket, key, bytes, limitName: "valueBytesMax", bytesMax: valueBytesMax });
     return op;
+  }
+
+  /**
+   * An expiry is stored inside the value's JSON, which readers over HTTP expect, and which keeps the way back to 0.2.0
+   * open. That JSON can be six times as large as a string, so where it has no room, the expiry stands beside the value.
+   */
+  private agreedContent(value: Value, isTight: boolean): Content {
+    if (value.expiresAtMs === undefined) return contentBesideExpiry(value);
+    const json = editedJsonOf(value);
+    const hasRoom = !isTight && json.value.length <= this.edge.limits.valueBytesMax;
+    return hasRoom || this.edge.node.expiryRefusal() !== undefined ? json : contentBesideExpiry(value);
   }
 
   private saveRegister(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
