@@ -2,8 +2,9 @@
  * Commands on hashes.
  */
 import { int64, pairs, wrongCount } from "../arguments.js";
-import { type Commands, DECIDES, EDITS, onKey, reading } from "../command.js";
-import { mapOf, OK, pairsOf, type Reply } from "../reply.js";
+import { type Args, type Commands, DECIDES, EDITS, onKey, reading, type StepWork } from "../command.js";
+import { NOT_A_FLOAT, parseLongDouble, sumText } from "../long-double.js";
+import { mapOf, OK, pairsOf, Refusal, type Reply } from "../reply.js";
 import { cardinalityOf, randomOf, removeFrom, scanOf } from "./collections.js";
 
 const type = "hash";
@@ -13,6 +14,18 @@ const put = (toReply?: () => Reply) =>
     const entries = pairs(args, wrongCount(name));
     return (draft) => draft.edit({ kind: "put", type, entries }, toReply);
   });
+
+function addFloat([field, byText]: Args): StepWork {
+  const by = parseLongDouble(byText);
+  if (by === undefined) throw NOT_A_FLOAT;
+  if (by === "infinite") throw new Refusal("ERR value is NaN or Infinity");
+  return (draft) => {
+    const present = parseLongDouble(draft.entries(type).get(field) ?? "0");
+    if (present === undefined) throw new Refusal("ERR hash value is not a float");
+    const sum = sumText(present, by);
+    return draft.edit({ kind: "put", type, entries: [[field, sum]] }, () => sum);
+  };
+}
 
 export const HASH_COMMANDS: Commands = {
   HGET: reading(3, (draft, [field]) => draft.entries(type).get(field) ?? null),
@@ -32,6 +45,7 @@ export const HASH_COMMANDS: Commands = {
     const edit = { kind: "add", type, name, by: int64(by) } as const;
     return (draft) => draft.edit(edit, (sum) => BigInt(sum as string));
   }),
+  HINCRBYFLOAT: onKey(4, DECIDES, addFloat),
   HSETNX: onKey(4, DECIDES, ([field, text]) => (draft) => {
     return draft.entries(type).has(field) ? 0 : draft.edit({ kind: "put", type, entries: [[field, text]] });
   }),

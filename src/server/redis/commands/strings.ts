@@ -19,6 +19,7 @@ import {
   type StepWork,
 } from "../command.js";
 import { checkLength, type DeferredReply, type Draft } from "../draft.js";
+import { NOT_A_FLOAT, parseLongDouble, sumText } from "../long-double.js";
 import { asRefusal, OK, Refusal } from "../reply.js";
 
 type SetEdit = Extract<Edit, { kind: "set" }>;
@@ -139,6 +140,17 @@ function add(by: string): StepWork {
   return (draft) => draft.edit({ kind: "add", type: "string", name: "", by }, (sum) => BigInt(sum as string));
 }
 
+function addFloat([byText]: Args): StepWork {
+  const by = parseLongDouble(byText);
+  return (draft) => {
+    const present = parseLongDouble(draft.string() ?? "0");
+    if (present === undefined || by === undefined) throw NOT_A_FLOAT;
+    const sum = sumText(present, by);
+    rewrite(draft, sum);
+    return sum;
+  };
+}
+
 function negated(text: string): string {
   if (BigInt(int64(text)) === -(2n ** 63n)) throw new Refusal("ERR decrement would overflow");
   return String(-BigInt(text));
@@ -176,6 +188,8 @@ export const STRING_COMMANDS: Commands = {
   DECR: onKey(2, EDITS, () => add("-1")),
   INCRBY: onKey(3, EDITS, ([by]) => add(int64(by))),
   DECRBY: onKey(3, EDITS, ([by]) => add(negated(by))),
+  // A sum of fractions depends on their order, so replicas could not merge it.
+  INCRBYFLOAT: onKey(3, DECIDES, addFloat),
   SETNX: onKey(3, DECIDES, ([text]) => (draft) => {
     if (draft.value !== undefined) return 0;
     set(draft, text);

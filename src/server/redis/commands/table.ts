@@ -49,7 +49,10 @@ function describe([subcommand = ""]: readonly string[]): Reply {
   return name === "DOCS" ? mapOf([]) : [];
 }
 
-/** Names of commands, by the reason why they are refused. */
+/**
+ * Names of commands, by the reason why they are refused. WAITAOF stays unknown, as in Redis 7.0: Redisson tries it before
+ * its first lock, and goes on only after that error.
+ */
 const REFUSED: Readonly<Record<string, string>> = {
   "there are no stored functions; send the code with EVAL": "FCALL FCALL_RO FUNCTION",
   "lists are not built yet":
@@ -60,7 +63,6 @@ const REFUSED: Readonly<Record<string, string>> = {
   "use SET with EX for each key, in a MULTI": "MSETEX",
   "use ZRANGE and ZADD, or ZPOPMIN and ZPOPMAX": "ZRANGESTORE ZMPOP",
   "read both strings, and compare them in your program": "LCS",
-  "a sum of fractions depends on their order; count in whole units, such as cents": "INCRBYFLOAT HINCRBYFLOAT",
   "no node has all keys; use SCAN": "RANDOMKEY",
   "only whole keys expire":
     "HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HPERSIST HTTL HPTTL HEXPIRETIME HPEXPIRETIME HGETEX HSETEX",
@@ -74,7 +76,7 @@ const REFUSED: Readonly<Record<string, string>> = {
   "every channel reaches all nodes; use PUBLISH and SUBSCRIBE": "SPUBLISH SSUBSCRIBE SUNSUBSCRIBE",
   "values are stored in another form; see `murmur export`": "DUMP RESTORE RESTORE-ASKING MIGRATE OBJECT MEMORY",
   "nodes are run with the command `murmur`":
-    "ACL MONITOR DEBUG SLOWLOG LATENCY MODULE SAVE BGSAVE BGREWRITEAOF LASTSAVE SHUTDOWN REPLICAOF SLAVEOF FAILOVER SYNC PSYNC REPLCONF WAITAOF LOLWUT",
+    "ACL MONITOR DEBUG SLOWLOG LATENCY MODULE SAVE BGSAVE BGREWRITEAOF LASTSAVE SHUTDOWN REPLICAOF SLAVEOF FAILOVER SYNC PSYNC REPLCONF LOLWUT",
 };
 
 const REASONS = new Map(Object.entries(REFUSED).flatMap(([why, names]) => names.split(" ").map((name) => [name, why])));
