@@ -10,6 +10,7 @@ import { mapOf, OK, type Protocol, Refusal, type Reply, status, unsupported } fr
 import type { Session } from "../session.js";
 import { CLIENT, checkedName } from "./client.js";
 import { REDIS_VERSION } from "./info.js";
+import { role } from "./sentinel.js";
 
 async function hello(session: Session, [version, ...rest]: readonly string[]): Promise<Reply> {
   if (version !== undefined && version !== "2" && version !== "3")
@@ -112,7 +113,7 @@ export const CONNECTION_COMMANDS: Commands = {
   RESET: { arity: 1, run: reset, ...ALWAYS },
   SELECT: { arity: 2, run: select, inMulti: "queued" },
   CLIENT,
-  ROLE: { arity: 1, run: () => ["master", 0, []], inMulti: "queued" },
+  ROLE: { arity: 1, run: role, inMulti: "queued" },
   READONLY: { arity: 1, run: readAt("ONE") },
   READWRITE: { arity: 1, run: readAt(undefined) },
   "MURMUR.LEVEL": { arity: -1, run: level },
