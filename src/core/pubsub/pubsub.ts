@@ -42,7 +42,10 @@ export interface PublishOutcome {
  * The methods that the HTTP and Redis servers use. They call them outside of turns, and are called back outside of
  * turns.
  */
-export type PubSubApi = Pick<PubSub, "publish" | "count" | "sendToInbox" | "keepInbox" | "subscribe" | "topics">;
+export type PubSubApi = Pick<
+  PubSub,
+  "publish" | "count" | "countReceivers" | "sendToInbox" | "keepInbox" | "subscribe" | "topics"
+>;
 
 interface PubSubParts {
   readonly turn: Turn;
@@ -61,6 +64,8 @@ interface PubSubParts {
  * channel reaches nobody, and is answered with the count of that channel's subscribers.
  */
 const COUNTING = "subscribers of ";
+/** The same for the subscribers of patterns that match a channel. A node of 0.3.0 has no such inbox, and answers 0. */
+const COUNTING_PATTERNS = "patterns of ";
 
 type Publish = MessageOf<"publish">;
 
@@ -112,6 +117,15 @@ export class PubSub {
   count(channels: readonly string[], done: (counts: readonly number[]) => void): void {
     const questions = channels.map((name) => ({ channel: COUNTING + name, bytes: NO_BYTES }));
     this.parts.turn.run(() => this.broadcast(questions, true, ({ receivers }) => done(receivers)));
+  }
+
+  /** Counts as `count` does, but with patterns: the result is what `publish` would answer now. */
+  countReceivers(channels: readonly string[], done: (counts: readonly number[]) => void): void {
+    const names = channels.flatMap((name) => [COUNTING + name, COUNTING_PATTERNS + name]);
+    const questions = names.map((channel) => ({ channel, bytes: NO_BYTES }));
+    const onOutcome = ({ receivers }: PublishOutcome): void =>
+      done(channels.map((_, index) => (receivers[2 * index] ?? 0) + (receivers[2 * index + 1] ?? 0)));
+    this.parts.turn.run(() => this.broadcast(questions, true, onOutcome));
   }
 
   /** Subscribes to a topic. Returns the function that ends the subscription, or undefined if this node has too many. */
@@ -235,18 +249,27 @@ export class PubSub {
 
   /** Delivers a message to this node's subscribers after the turn, and returns how many subscriptions it matches. */
   private deliver(message: PublishedMessage, isDirect: boolean): number {
-    const { channel, pattern, inbox } = this.subscribers;
+    const { channel, inbox } = this.subscribers;
     if (isDirect && message.channel.startsWith(COUNTING)) {
       return channel.get(message.channel.slice(COUNTING.length))?.size ?? 0;
     }
-    const matched = [...((isDirect ? inbox : channel).get(message.channel) ?? [])];
-    for (const [glob, all] of isDirect ? [] : pattern) {
-      if (matchesGlob(glob, message.channel)) for (const subscriber of all) matched.push(subscriber);
+    if (isDirect && message.channel.startsWith(COUNTING_PATTERNS)) {
+      return this.byPattern(message.channel.slice(COUNTING_PATTERNS.length)).length;
     }
+    const byName = (isDirect ? inbox : channel).get(message.channel) ?? [];
+    const matched = [...byName, ...(isDirect ? [] : this.byPattern(message.channel))];
     this.parts.turn.answer(() => {
       for (const subscriber of matched) subscriber.onMessage(message);
     });
     return matched.length;
+  }
+
+  private byPattern(channel: string): Subscriber[] {
+    const matched: Subscriber[] = [];
+    for (const [glob, all] of this.subscribers.pattern) {
+      if (matchesGlob(glob, channel)) for (const subscriber of all) matched.push(subscriber);
+    }
+    return matched;
   }
 
   private countSubscriptions(change: number): void {

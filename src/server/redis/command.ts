@@ -7,7 +7,15 @@
 import type { DeferredReply, Draft } from "./draft.js";
 import type { Levels } from "./levels.js";
 import { FailureRefusal } from "./node-requests.js";
-import { checkReplyBytes, NO_ROOM_FOR_REPLY, REPLY_BYTES_MAX, Refusal, type Reply, sizeOf } from "./reply.js";
+import {
+  checkReplyBytes,
+  JobRefusal,
+  NO_ROOM_FOR_REPLY,
+  REPLY_BYTES_MAX,
+  Refusal,
+  type Reply,
+  sizeOf,
+} from "./reply.js";
 import type { Session } from "./session.js";
 
 /** How a command uses its key. */
@@ -55,7 +63,10 @@ export interface Step {
 
 export interface Plan {
   readonly steps: readonly Step[];
-  /** Makes the command's reply from the replies of all steps. A plan without `join` has exactly one step. */
+  /**
+   * Makes the command's reply from the replies of all steps. It is called once, when they are stored, so a script
+   * publishes its messages here. A plan without `join` has exactly one step.
+   */
   readonly join?: (replies: readonly Reply[]) => Reply;
   /** How refusals name the command, if an option decides which bucket it needs. An example is `SET NX`. */
   readonly name?: string;
@@ -64,6 +75,13 @@ export interface Plan {
    * conflict. If their uses allow other keys, they run there one after the other, and the command needs the lane `alone`.
    */
   readonly isAtomic?: true;
+}
+
+/** Ends a plan that has lacked keys and written nothing. The session runs this one in its place. */
+export class NewPlan extends JobRefusal {
+  constructor(readonly plan: Plan) {
+    super("TRYAGAIN the command needs further keys");
+  }
 }
 
 /** The words after the command's name, or after its key. The command's arity makes sure that those it names are there. */

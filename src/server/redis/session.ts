@@ -8,7 +8,17 @@ import type { RequiredRole } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
 import { type AtomicChange, type AtomicChanges, keysOf, mayWrite, TOO_LARGE, type Watched } from "./atomic-changes.js";
 import { RefusedChoices } from "./choices.js";
-import { type Call, joinReplies, type KeyUse, type Plan, STEPS_MAX, type Step, withReplyLimit } from "./command.js";
+import {
+  type Call,
+  joinReplies,
+  type KeyUse,
+  NewPlan,
+  type Plan,
+  STEPS_MAX,
+  type Step,
+  withReplyLimit,
+} from "./command.js";
+import { leaveIfCutOff } from "./commands/sentinel.js";
 import { commandOf } from "./commands/table.js";
 import { checkLength } from "./draft.js";
 import type { KeyQueue } from "./key-queue.js";
@@ -186,15 +196,21 @@ export class Session {
     try {
       const reply = "plan" in command ? this.runPlan(command.plan(args, name), call) : command.run(this, args);
       this.choices.note(name, args, undefined);
-      return reply instanceof Promise ? reply.catch(asRefusal) : reply;
+      if (!(reply instanceof Promise)) return reply;
+      return reply.catch(asRefusal).then((outcome: Reply) => {
+        if (outcome instanceof Refusal) leaveIfCutOff(this, outcome);
+        return outcome;
+      });
     } catch (thrown) {
       this.noteRefused(name, args, asRefusal(thrown));
+      leaveIfCutOff(this, asRefusal(thrown));
       return asRefusal(thrown);
     }
   }
 
   private runPlan(plan: Plan, call: Call): Promise<Reply> {
-    return plan.steps.length > 1 ? performOnSeveral(this, plan, call) : this.perform(plan, call);
+    const reply = plan.steps.length > 1 ? performOnSeveral(this, plan, call) : this.perform(plan, call);
+    return reply.catch((thrown) => (thrown instanceof NewPlan ? this.runPlan(thrown.plan, call) : asRefusal(thrown)));
   }
 
   /** Finds the key of each step. Throws a refusal if any step is not allowed. */
@@ -294,7 +310,7 @@ export class Session {
 
   private noteWrite(replicas: number, outcome: Promise<unknown>): void {
     this.noteReplicas(replicas);
-    outcome.catch(() => this.noteReplicas(1));
+    outcome.catch((thrown) => thrown instanceof NewPlan || this.noteReplicas(1));
   }
 
   private noteReplicas(replicas: number): void {

@@ -3,15 +3,18 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Redis } from "ioredis";
 import { Deadline, eventually } from "../../eventually.js";
-import { DETECTS_FAILURES_SLOWLY } from "../../patience.js";
+import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../../patience.js";
 import { startCluster } from "../../patient-cluster.js";
 import { ProcessCluster } from "../../process-cluster.js";
-import { RawClient } from "./harness.js";
+import { lua, RawClient } from "./harness.js";
 
 const portOf = (url: string): number => Number(new URL(url).port);
 
 test("exact keys at three nodes", async (context) => {
-  const cluster = await startCluster({ redis: "exact" }, DETECTS_FAILURES_SLOWLY);
+  const cluster = await startCluster(
+    { redis: "exact", limits: { scriptMsMax: PATIENCE_MS, publishWaitMs: 60_000 } },
+    DETECTS_FAILURES_SLOWLY,
+  );
   context.after(() => cluster.stop());
   const ports = cluster.urls.map(portOf);
   const openAll = (): Promise<RawClient[]> => Promise.all(ports.map((port) => RawClient.to(port)));
@@ -58,6 +61,47 @@ test("exact keys at three nodes", async (context) => {
     }
   });
 
+  await context.test("scripts that compete for a key publish once each, after their commit", async () => {
+    const listener = await RawClient.to(ports[1] as number);
+    await listener.ask("PSUBSCRIBE count*");
+    const script = lua("return redis.call('PUBLISH', 'counted', redis.call('INCR', KEYS[1]))", "2 count beside");
+    const replies = Promise.all((await openAll()).map((client) => client.pipeline(Array(4).fill(script))));
+    const counts = new Set<number>();
+    for (let left = 12; left > 0; left--) {
+      const count = Number(((await listener.next()) as string[]).at(-1));
+      assert.ok(Number(await last.ask("GET count")) >= count);
+      counts.add(count);
+    }
+    assert.deepEqual((await replies).flat(), Array(12).fill(1));
+    assert.equal(counts.size, 12);
+    await listener.expect(["PING", ["pong", ""]]);
+  });
+
+  await context.test("a node that is cut off sends away only the clients that it cannot serve", async (own) => {
+    const open = (): Promise<RawClient> => RawClient.to(ports[0] as number);
+    const redis = new Redis({ name: "any", sentinels: ports.map((port) => ({ host: "127.0.0.1", port })) });
+    own.after(() => redis.disconnect());
+    await redis.on("error", () => {}).set("k", "v");
+    const weak = await open();
+    await weak.ask("READONLY");
+    const commonPort = async (client: RawClient): Promise<number> =>
+      Number(((await client.ask("SENTINEL get-master-addr-by-name onemaster")) as string[])[1]);
+    for (const client of clients) assert.equal(await commonPort(client), ports[0]);
+    await cluster.partition(["n1"], ["n2", "n3"]);
+    await eventually(async () => (await weak.ask("SENTINEL get-master-addr-by-name any")) === null);
+    await weak.expect(["SENTINEL masters", /flags,s_down,o_down,master/], ["ROLE", /^slave/]);
+    for (const commands of [["GET k"], ["MGET a b"], ["MSET a 1 b 2"], ["WATCH k"], ["MULTI", "INCR a", "EXEC"]]) {
+      const client = await open();
+      assert.match(String((await client.pipeline(commands)).at(-1)), /^-NOREPLICAS/);
+      await client.expect(["PING", "closed"]);
+    }
+    await eventually(async () => (await redis.set("k", "w").catch(() => {})) === "OK");
+    await weak.expect(["LLEN k", /^-UNSUPPORTED/], ["GET absent", null]);
+    await eventually(async () => (await commonPort(last)) === ports[1]);
+    await cluster.heal();
+    await eventually(async () => (await weak.ask("SENTINEL get-master-addr-by-name any")) !== null);
+  });
+
   await context.test("a client that was given one node as a sentinel outlives it", async () => {
     const redis = new Redis({ name: "any", db: 7, sentinels: [{ host: "127.0.0.1", port: ports[0] as number }] });
     context.after(() => redis.disconnect());
@@ -73,7 +117,8 @@ test("exact keys at three nodes", async (context) => {
   await context.test("without a majority, commands on all keys fail, and INFO still answers", async () => {
     await cluster.kill("n2");
     await eventually(async () => /s_down.*s_down/.test(String(await last.ask("SENTINEL sentinels any"))));
-    await last.expect(["KEYS *", /^-NOREPLICAS/], ["FLUSHDB", /^-NOREPLICAS/], ["INFO all", /# Keyspace\r\n$/]);
+    await last.expect(["INFO all", /# Keyspace\r\n$/], ["KEYS *", /^-NOREPLICAS/]);
+    await (await RawClient.to(ports[2] as number)).expect(["FLUSHDB", /^-NOREPLICAS/]);
   });
 });
 

@@ -22,6 +22,11 @@ export function encoded(words: readonly string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
 }
 
+/** The words of an EVAL. `rest` has the number of keys, the keys and the arguments. */
+export function lua(source: string, rest = "0"): string[] {
+  return ["EVAL", source, ...rest.split(" ")];
+}
+
 export class RawClient {
   readonly closed: Promise<unknown>;
   private text = "";

@@ -24,5 +24,7 @@ export const COMPUTATIONS: readonly string[] = [
   "local n = ARGV[1] * ARGV[2] return string.format('%x|%#X|%o|%u|%018x', n, n, n, n, n)",
   "return redis.call('ECHO', math.floor(math.abs(ARGV[1] * ARGV[2])))",
   "return tonumber(string.format('%x', math.abs(ARGV[1])), 16)",
+  "local n = ARGV[1] * ARGV[2] return struct.pack('>lLi6<!bTI', n, n, n, n, n, n)",
+  "return { struct.unpack('dLc0>i8s', struct.pack('dLc0>i8s', ARGV[2], #ARGV[1], ARGV[1], ARGV[1], ARGV[2])) }",
   "return { true, false, { ok = ARGV[1] }, { double = ARGV[2] + 0 }, { map = { a = ARGV[1] } }, { set = { b = 1 } }, nil, 1 }",
 ];

@@ -4,10 +4,8 @@ import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { PATIENCE_MS } from "../../patience.js";
-import { folderFor, nodeFor } from "./harness.js";
+import { folderFor, lua, nodeFor } from "./harness.js";
 
-/** The words of an EVAL. `rest` has the number of keys, the keys and the arguments. */
-const lua = (source: string, rest = "0") => ["EVAL", source, ...rest.split(" ")];
 const shaOf = (source: string) => createHash("sha1").update(source).digest("hex");
 const INCR = "return redis.call('INCR', KEYS[1])";
 const WRITE = "redis.call('SET', KEYS[1], 'written')";
@@ -55,7 +53,6 @@ test("scripts", async (context) => {
       [lua("return redis.call('ECHO', 1798000000123456)"), "1798000000123456"],
       [lua("return cjson.decode(cjson.encode({ at = 1798000000123 })).at"), 1798000000123],
       [lua("return 1 / 0"), ":-9223372036854775808"],
-      [lua("return struct.pack('>i8', 2^40)"), /^-ERR struct has integers of at most 4 bytes/],
     ),
   );
 
@@ -79,7 +76,7 @@ test("scripts", async (context) => {
       [lua(INCR, "1 merged"), /^-UNSUPPORTED EVAL needs/],
       [lua(`${WRITE} redis.pcall('GET', 'x:e')`, "1 x:u"), /^-UNSUPPORTED .*'x:e' without declaring it/],
       [lua(`${WRITE} pcall(redis.call, 'LPUSH', KEYS[1], 1)`, "1 x:u"), /^-UNSUPPORTED LPUSH/],
-      [lua(`${WRITE} redis.call('PUBLISH', 'c', 1)`, "1 x:u"), /^-UNSUPPORTED PUBLISH is not allowed from scripts/],
+      [lua(`${WRITE} redis.call('KEYS', '*')`, "1 x:u"), /^-UNSUPPORTED KEYS is not allowed from scripts/],
       [lua("for i = 1, 3 do redis.call('HSET', KEYS[1], i, ('v'):rep(5e5)) end", "1 x:u"), /valueBytesMax/],
       ["EXISTS x:u", 0],
     ),

@@ -16,18 +16,20 @@ import type { Session, TopicKind } from "../session.js";
 const SENTINEL_EVENTS = /^(\+?switch-master|\[-\+\][so]down|\+slave|\+sentinel|\+slave-reconf-done)$/;
 
 /** Decodes the name of a channel or pattern. Throws a refusal if the session lacks the role for it. */
-function allowed(session: Session, role: "read" | "write", name: string): string {
+export function allowedChannel(session: Session, role: "read" | "write", name: string): string {
   const text = session.node.keyspace.channelOf(name);
   if (role === "write" || !SENTINEL_EVENTS.test(text)) session.allow(role, scopeOf(text));
   return text;
 }
 
+export function checkMessage(message: string, bytesMax: number): void {
+  if (message.length > bytesMax) throw unsupported(`a message has at most ${bytesMax} bytes (valueBytesMax)`);
+}
+
 function publish(session: Session, [name, message]: Args): Promise<Reply> {
   const { node, limits } = session.node.edge;
-  const channel = allowed(session, "write", name);
-  if (message.length > limits.valueBytesMax) {
-    throw unsupported(`a message has at most ${limits.valueBytesMax} bytes (valueBytesMax)`);
-  }
+  const channel = allowedChannel(session, "write", name);
+  checkMessage(message, limits.valueBytesMax);
   const messages = [{ channel, bytes: bytesOfText(message) }];
   return new Promise((resolve) => node.pubsub.publish(messages, ({ receivers }) => resolve(receivers[0] ?? 0)));
 }
@@ -55,7 +57,7 @@ const subscribe = (kind: TopicKind, word: string): SessionCommand => ({
     }
     const own = session.subscriptions[kind];
     const fresh = [...new Set(names)].filter((name) => !own.has(name));
-    const texts = fresh.map((name) => allowed(session, "read", name));
+    const texts = fresh.map((name) => allowedChannel(session, "read", name));
     const ends = fresh.map((name, index) => listen(session, kind, name, texts[index] as string));
     if (ends.includes(undefined)) {
       for (const end of ends) end?.();
@@ -92,7 +94,7 @@ async function pubsub(session: Session, [subcommand, ...names]: Args): Promise<R
   const { pubsub } = session.node.edge.node;
   if (subcommand.toUpperCase() !== "NUMSUB")
     throw unsupported(`PUBSUB has only NUMSUB here, not ${quoted(subcommand)}`);
-  const channels = names.map((name) => allowed(session, "read", name));
+  const channels = names.map((name) => allowedChannel(session, "read", name));
   const counts = await new Promise<readonly number[]>((resolve) => pubsub.count(channels, resolve));
   return names.flatMap((name, index) => [name, counts[index] ?? 0]);
 }

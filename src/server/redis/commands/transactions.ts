@@ -63,7 +63,7 @@ async function run(session: Session, transaction: Transaction): Promise<Reply> {
   const { watch, levels } = session;
   const { queued, steps, targets, bytes, refusal } = transaction;
   if (refusal !== undefined || watch === "refused") throw refusal ?? ABORTED;
-  const calls = queued.map(({ call }) => call);
+  const calls = queued.map(({ call }) => taskOf(session, call));
   if (transaction.isPipeline) return inOrder(session, calls);
   transaction.checkAsOneChange();
   // The token may have been revoked since the commands were queued.
@@ -78,29 +78,41 @@ async function run(session: Session, transaction: Transaction): Promise<Reply> {
   if (replies instanceof Refusal) throw replies;
   if (replies === undefined) return NO_ARRAY;
   let taken = 0;
-  // Commands without keys run last, so that a message is published only if the change is made.
-  const withoutKeys = queued.flatMap(({ call, plan }) => (plan === undefined ? call : []));
-  const otherReplies = (await inOrder(session, withoutKeys)).values();
-  return queued.map(({ plan }) => {
-    if (plan === undefined || plan instanceof Refusal) return plan ?? (otherReplies.next().value as Reply);
-    taken += plan.steps.length;
-    return joinReplies(plan, replies.slice(taken - plan.steps.length, taken));
+  // Commands without keys run last, so that a message is published only if the change is made. The replies of the
+  // others are joined in between, which keeps the messages of scripts in their places.
+  const tasks = queued.map(({ call, plan }): Task => {
+    if (plan === undefined) return taskOf(session, call);
+    if (plan instanceof Refusal) return { lane: "messages", run: () => plan };
+    const own = replies.slice(taken, taken + plan.steps.length);
+    taken += own.length;
+    return { lane: "messages", run: () => joinReplies(plan, own) };
   });
+  return inOrder(session, tasks);
+}
+
+/** What is left to do for one queued command. */
+interface Task {
+  readonly lane: Lane;
+  run(): Reply | Promise<Reply>;
+}
+
+function taskOf(session: Session, call: Call): Task {
+  return { lane: laneOf(call), run: () => session.runNow(call) };
 }
 
 /** Runs commands as a pipeline does: each has its own outcome, and other clients may come in between. */
-async function inOrder(session: Session, calls: readonly Call[]): Promise<Reply[]> {
+async function inOrder(session: Session, tasks: readonly Task[]): Promise<Reply[]> {
   const limited = replyLimiter();
   const replies: (Reply | Promise<Reply>)[] = [];
   let lane: Lane = "any";
   let finished: number = 0;
-  for (const call of calls) {
-    if (lane === "alone" || laneOf(call) !== lane || replies.length - finished >= session.node.edge.batchItemsMax) {
+  for (const task of tasks) {
+    if (lane === "alone" || task.lane !== lane || replies.length - finished >= session.node.edge.batchItemsMax) {
       await Promise.all(replies.slice(finished));
-      lane = laneOf(call);
+      lane = task.lane;
       finished = replies.length;
     }
-    const reply = session.runNow(call);
+    const reply = task.run();
     replies.push(reply instanceof Promise ? reply.then(limited) : limited(reply));
   }
   return Promise.all(replies);

@@ -1,13 +1,14 @@
 /**
  * EVAL, EVALSHA, their read-only forms, and SCRIPT.
  */
-import { createHash } from "node:crypto";
+import { createHash, randomInt } from "node:crypto";
 import { integer, wrongCount } from "../arguments.js";
 import {
   type Args,
   type Command,
   DECIDES,
   type KeyUse,
+  NewPlan,
   type Plan,
   READS,
   type Step,
@@ -17,10 +18,15 @@ import type { Draft } from "../draft.js";
 import { asRefusal, OK, quoted, Refusal, type Reply, unsupported } from "../reply.js";
 import type { Session } from "../session.js";
 import type { Invocation } from "./interpreter.js";
+import { Outbox } from "./outbox.js";
+import { undone } from "./script-thread.js";
+import { LackingKeys, RUNS_MAX } from "./scripts.js";
 
 const READS_EXACTLY: KeyUse = { ...READS, needs: "agreement" };
 /** The flags of a script's first line. Only `no-writes` has a meaning here. */
 const FLAG = /^(no-writes|allow-oom|allow-stale|no-cluster|allow-cross-slot-keys|)$/;
+/** Finds where a script appends to the name of a key, as in `KEYS[1] .. ':count'`. */
+const APPENDS_TO_KEY = /KEYS\[[^\]]{1,40}\]\s*\.\./;
 
 /** Takes off a first line such as `#!lua flags=no-writes`. */
 function parseShebang(text: string): { source: string; isReadOnly: boolean } {
@@ -36,8 +42,12 @@ function parseShebang(text: string): { source: string; isReadOnly: boolean } {
   return { source: text.slice(line.length), isReadOnly: flags.includes("no-writes") };
 }
 
+/** Which keys a call can reach. */
+type Reach = Pick<Invocation, "db" | "derivesKeys">;
+
 function invocationOf(
   { node, protocol }: Session,
+  { db, derivesKeys }: Reach,
   name: string,
   [script, count, ...rest]: readonly [string, string, ...string[]],
 ): Invocation {
@@ -52,12 +62,17 @@ function invocationOf(
   // The script is cached before it has run, because the next command of a pipeline may name it by its SHA-1.
   if (!isBySha) node.scripts.cache.add(sha, text);
   const mode = isReadOnly || name.endsWith("_RO") ? "read" : "write";
-  return { source, sha, mode, keys: rest.slice(0, keyCount), args: rest.slice(keyCount), protocol };
+  const keys = rest.slice(0, keyCount);
+  return { source, sha, mode, keys, args: rest.slice(keyCount), protocol, db, derivesKeys, seed: randomInt(2 ** 31) };
 }
 
-/** Plans a step for each key. The steps collect their drafts, and the last one runs the script on all of them. */
-function planOf({ node }: Session, invocation: Invocation): Plan {
-  const keys = [...new Set(invocation.keys)];
+/**
+ * Plans a step for each key. The steps collect their drafts, and the last one runs the script on all of them. `derived`
+ * has the keys that each earlier plan of this call has lacked.
+ */
+function planOf(session: Session, invocation: Invocation, derived: readonly (readonly string[])[] = []): Plan {
+  const keys = [...new Set([...invocation.keys, ...derived.flat()])];
+  const outbox = new Outbox(session);
   const use = invocation.mode === "write" ? DECIDES : READS_EXACTLY;
   const drafts = new Map<string, Draft>();
   let reply: Reply = null;
@@ -65,8 +80,10 @@ function planOf({ node }: Session, invocation: Invocation): Plan {
   const run = async (): Promise<void> => {
     // A script that was stopped is not tried again when the commands beside it are.
     if (failure !== undefined) throw failure;
-    reply = await node.scripts.run(invocation, drafts).catch((thrown: unknown) => {
-      failure = asRefusal(thrown);
+    reply = await session.node.scripts.run(invocation, drafts, outbox).catch((thrown: unknown) => {
+      if (!(thrown instanceof LackingKeys)) failure = asRefusal(thrown);
+      else if (derived.length < RUNS_MAX) failure = new NewPlan(planOf(session, invocation, [...derived, thrown.keys]));
+      else failure = undone("TRYAGAIN the script has used other undeclared keys in each run: pass them in KEYS");
       throw failure;
     });
   };
@@ -76,25 +93,46 @@ function planOf({ node }: Session, invocation: Invocation): Plan {
       drafts.set(key, draft);
       if (isLast) await run();
     };
-    return { key, use, prepare, work: () => (isLast ? reply : null) };
+    // The step's reply only counts toward the limit of replies. An error must reach `join` too, since its messages stay.
+    return { key, use, prepare, work: () => (isLast ? [reply] : null) };
   };
-  return { steps: keys.map(stepOf), isAtomic: true, join: () => reply };
+  const join = (): Reply => {
+    outbox.publish();
+    return reply;
+  };
+  return { steps: keys.map(stepOf), isAtomic: true, join };
+}
+
+async function runWithoutKeys(session: Session, invocation: Invocation): Promise<Reply> {
+  const outbox = new Outbox(session);
+  const reply = await session.node.scripts.run(invocation, new Map(), outbox);
+  outbox.publish();
+  return reply;
 }
 
 /** Returns the command for one call of a script, which needs the session's cache and protocol. */
 function forCall(session: Session, name: string, args: Args): Command {
   const arity = -3;
-  if (args[1] !== "0") return { arity, plan: () => planOf(session, invocationOf(session, name, args)) };
-  const run = (): Promise<Reply> => session.node.scripts.run(invocationOf(session, name, args), new Map());
-  return { arity, run, lane: "alone", inMulti: "queued" };
+  const { transaction, node } = session;
+  const source = name.startsWith("EVALSHA") ? node.scripts.cache.get(args[0].toLowerCase()) : args[0];
+  const derivesKeys = transaction === undefined && APPENDS_TO_KEY.test(source ?? "");
+  const reach: Reach = { db: transaction?.db ?? session.db, derivesKeys };
+  const invocation = (): Invocation => invocationOf(session, reach, name, args);
+  if (args[1] === "0")
+    return { arity, run: () => runWithoutKeys(session, invocation()), lane: "alone", inMulti: "queued" };
+  const plan = (): Plan => planOf(session, invocation());
+  // A pipeline keeps its order by the queues of keys, so a script whose keys are not known yet has to run alone.
+  return derivesKeys ? { arity, plan, lane: "alone" } : { arity, plan };
 }
 
 function script(session: Session, [subcommand, ...args]: Args): Reply | Promise<Reply> {
   const { scripts } = session.node;
   switch (subcommand.toUpperCase()) {
-    case "LOAD":
+    case "LOAD": {
       if (args.length !== 1) throw wrongCount("script|load");
-      return scripts.run({ ...invocationOf(session, "EVAL", [args[0], "0"]), mode: "compile" }, new Map());
+      const invocation = invocationOf(session, { db: session.db, derivesKeys: false }, "EVAL", [args[0], "0"]);
+      return runWithoutKeys(session, { ...invocation, mode: "compile" });
+    }
     case "EXISTS":
       if (args.length === 0) throw wrongCount("script|exists");
       return args.map((sha) => Number(scripts.cache.get(sha.toLowerCase()) !== undefined));

@@ -6,7 +6,6 @@
  * It unlocks the read-only libraries while the prelude runs, and it restores the memory before each script, so that
  * nothing that one script has done reaches the next. After each script it checks for an overflow of the stack.
  */
-import { randomInt } from "node:crypto";
 import type { LuaEngine } from "lua-redis-wasm";
 import { bytesOfText } from "../../../core/crdt/redis-value.js";
 import type { Protocol } from "../reply.js";
@@ -22,6 +21,11 @@ export interface Invocation {
   readonly args: readonly string[];
   /** The protocol of the script's reply. */
   readonly protocol: Protocol;
+  readonly db: number;
+  /** The seed of `math.random`. All runs of one call share it, so that they choose the same keys and channels. */
+  readonly seed: number;
+  /** Whether the script may use *derived keys*: undeclared ones whose names begin with that of a declared key. */
+  readonly derivesKeys: boolean;
 }
 
 /** What a script can reach. */
@@ -58,10 +62,10 @@ export async function loadInterpreter(): Promise<Interpreter> {
   const memory = (engine as unknown as { exports: { HEAPU8: Uint8Array } }).exports.HEAPU8;
   runPrelude(engine, memory);
   const snapshot = memory.slice(0, SNAPSHOT_BYTES);
-  return ({ source, sha, mode, keys, args, protocol }, host) => {
+  return ({ source, sha, mode, keys, args, protocol, seed }, host) => {
     current = host;
     memory.set(snapshot);
-    const words = [...args, source, sha, mode, String(protocol), String(randomInt(2 ** 31))];
+    const words = [...args, source, sha, mode, String(protocol), String(seed)];
     const reply = engine.evalWithArgs("return redis.murmur_run()", keys.map(bytesOfText), words.map(bytesOfText));
     if (!UNUSED_STACK.equals(memory.subarray(STACK_END, STACK_END + UNUSED_STACK.length)))
       throw new Error("its calls or its data are nested too deeply");

@@ -4,17 +4,21 @@
  */
 import type { Content } from "../../../core/crdt/lattice.js";
 import type { Value } from "../../../core/crdt/redis-value.js";
-import { editedJsonOf, lazyValueIn } from "../json-entries.js";
+import { contentBesideExpiry, lazyValueIn } from "../json-entries.js";
 import type { Invocation } from "./interpreter.js";
 
-/** A string as it is, a collection as the JSON that is stored, or undefined for a key without a value. */
+/** A string as it is, a collection as JSON, or undefined for a key without a value. */
 export type SentValue = Value | Content | undefined;
+
+export type ScriptMessage = readonly [channel: string, text: string];
 
 export interface ScriptRequest extends Invocation {
   /** The value of each key, and the time by which it expires. */
   readonly values: ReadonlyMap<string, { readonly value: SentValue; readonly nowMs: number }>;
   /** What TIME answers. */
   readonly nowUs: number;
+  /** See `Outbox.receivers`. */
+  readonly receivers: ReadonlyMap<string, number>;
   readonly valueBytesMax: number;
 }
 
@@ -22,6 +26,9 @@ export interface ScriptResult {
   /** The reply in RESP. */
   readonly reply: string;
   readonly changed: ReadonlyMap<string, SentValue>;
+  readonly messages: readonly ScriptMessage[];
+  /** The derived keys that the request has lacked. If there are any, the run does not count. */
+  readonly lacking: readonly string[];
   /** The first warning that the script has logged. */
   readonly warning: string | undefined;
 }
@@ -34,7 +41,7 @@ export type ThreadMessage =
   | { readonly kind: "refused"; readonly text: string };
 
 export function toSent(value: Value | undefined): SentValue {
-  return value === undefined || value.type === "string" ? value : editedJsonOf(value);
+  return value === undefined || value.type === "string" ? value : contentBesideExpiry(value);
 }
 
 export function fromSent(sent: SentValue): Value | undefined {

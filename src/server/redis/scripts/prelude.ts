@@ -2,6 +2,8 @@
  * The Lua code that runs once, before any script. It gives scripts Redis' API, and makes up for the 32-bit integers of
  * WebAssembly. Commands leave Lua as words, and all replies enter and leave it as RESP.
  */
+import { REDIS_VERSION } from "../commands/info.js";
+import { WIDE_STRUCT } from "./wide-struct.js";
 
 /** C's `long` has 32 bits here and 64 in Redis, so `%d` would cut a time in milliseconds without an error. */
 const WIDE_INTEGERS = `
@@ -49,15 +51,6 @@ function tonumber(text, base)
   number = 0
   for digit in string.gmatch(text, '%w') do number = number * base + (narrow_tonumber(digit, base) or 0) end
   return number
-end
-
-for name, narrow in pairs(struct) do
-  struct[name] = function(layout, ...)
-    if string.find(layout, '[lLT]') or string.find(layout, '[iI][5-9]') or string.find(layout, '[iI]%d%d') then
-      error('struct has integers of at most 4 bytes in MurmurDB: use d for larger numbers', 2)
-    end
-    return narrow(layout, ...)
-  end
 end
 `;
 
@@ -163,13 +156,31 @@ function redis.setresp(version)
   script_protocol = version
 end
 
+-- Bottleneck recovers from these errors only if they come without a code, as before Redis 7. It meets the first
+-- whenever a client has been slow for a second, as while a node fails.
+local BARE_ERRORS = { UNKNOWN_CLIENT = true, SETTINGS_KEY_NOT_FOUND = true }
+
 function redis.error_reply(text)
   if type(text) ~= 'string' then return { err = 'ERR wrong number or type of arguments' } end
   text = text:gsub('^%-', '')
-  return { err = text:find(' ') and text or 'ERR ' .. text }
+  return { err = (text:find(' ') or BARE_ERRORS[text]) and text or 'ERR ' .. text }
 end
 
+redis.REDIS_VERSION = '${REDIS_VERSION}'
+redis.REDIS_VERSION_NUM = ${REDIS_VERSION.split(".").reduce((number, part) => 256 * number + Number(part), 0)}
+
+-- Every write reaches all replicas, whatever a script chooses: any of them may serve the next read.
+redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL = 0, 1, 2, 2, 3
 function redis.replicate_commands() return true end
+function redis.set_repl(flags)
+  if not tostring(flags):find('^[0-3]$') then
+    error('Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.', 2)
+  end
+end
+
+-- These two do nothing in Redis either, unless its debugger runs.
+function redis.breakpoint() return false end
+function redis.debug() end
 
 getmetatable(_G).__index = function(_, name)
   error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
@@ -206,7 +217,7 @@ function redis.murmur_run()
 end
 `;
 
-export const PRELUDE: string = WIDE_INTEGERS + CONVERSIONS + API + ENTRY;
+export const PRELUDE: string = WIDE_INTEGERS + WIDE_STRUCT + CONVERSIONS + API + ENTRY;
 
 /** The tables that the prelude changes, as Lua expressions. */
 export const CHANGED_TABLES: readonly string[] = ["_G", "getmetatable(_G)", "redis", "string", "struct"];

@@ -1,13 +1,18 @@
 /**
  * One run of a script in its thread: its commands work on copies of its keys, through the ordinary table of commands.
  */
+import { TRANSACTION_KEYS_MAX } from "../../../core/coordinator/transaction-api.js";
 import type { Value } from "../../../core/crdt/redis-value.js";
+import { integer } from "../arguments.js";
+import { TOO_LARGE } from "../atomic-changes.js";
 import { type Args, type Command, joinReplies, type Step, type VaryingCommand, withReplyLimit } from "../command.js";
+import { checkMessage } from "../commands/pubsub.js";
 import { commandOf } from "../commands/table.js";
 import { Draft } from "../draft.js";
 import {
   asRefusal,
   encodeReply,
+  OK,
   type Protocol,
   quoted,
   Refusal,
@@ -17,12 +22,22 @@ import {
   unsupported,
 } from "../reply.js";
 import type { ScriptHost } from "./interpreter.js";
-import { fromSent, type ScriptRequest, type SentValue, type ThreadMessage, toSent } from "./messages.js";
+import {
+  fromSent,
+  type ScriptMessage,
+  type ScriptRequest,
+  type SentValue,
+  type ThreadMessage,
+  toSent,
+} from "./messages.js";
 
 /** The values lie outside Lua's memory, so what a script may add to them has a limit of its own. */
 const WRITTEN_BYTES_MAX = 64 * 1024 * 1024;
 /** About what the entry of a map takes beside its text. */
 const WORD_BYTES = 32;
+/** The node delivers all messages of a script at once. Their bytes are limited to those of so many of the largest values. */
+const MESSAGES_MAX = 10_000;
+const PUBLISHED_VALUES_MAX = 4;
 const LOG_WARNING = 3;
 const WARNING_LENGTH_MAX = 1000;
 
@@ -34,7 +49,10 @@ interface Key {
 
 export class ScriptRun implements ScriptHost {
   private readonly keys = new Map<string, Key>();
+  private readonly lacking: string[] = [];
+  private readonly messages: ScriptMessage[] = [];
   private writtenBytes = 0;
+  private publishedBytes = 0;
   private warning: string | undefined;
   /** The first refusal that Redis would not have given. No script expects one, so it fails the script even in a `pcall`. */
   private fatal: Refusal | undefined;
@@ -61,6 +79,10 @@ export class ScriptRun implements ScriptHost {
 
   /** The answer to the node, once the script has ended with this reply. */
   outcome(reply: string): ThreadMessage {
+    const { lacking, messages, warning } = this;
+    if (lacking.length > 0) {
+      return { kind: "done", result: { reply: "", changed: new Map(), messages: [], lacking, warning: undefined } };
+    }
     if (this.fatal !== undefined) return { kind: "refused", text: this.fatal.text };
     const { valueBytesMax } = this.request;
     const changed = new Map<string, SentValue>();
@@ -75,7 +97,7 @@ export class ScriptRun implements ScriptHost {
       }
       changed.set(name, sent);
     }
-    return { kind: "done", result: { reply, changed, warning: this.warning } };
+    return { kind: "done", result: { reply, changed, messages, lacking, warning } };
   }
 
   private runCommand(words: readonly string[]): Reply {
@@ -92,13 +114,33 @@ export class ScriptRun implements ScriptHost {
     );
   }
 
-  private withoutKeys(name: string, [text]: readonly string[]): Reply {
+  private withoutKeys(name: string, args: Args): Reply {
     const { nowUs } = this.request;
+    if (name === "PUBLISH") return this.publish(args);
+    if (name === "SELECT") return this.select(args);
     if (name === "TIME") return [String(Math.floor(nowUs / 1e6)), String(nowUs % 1e6)];
-    if (name === "PING" || name === "ECHO") return text ?? status("PONG");
+    if (name === "PING" || name === "ECHO") return args.at(0) ?? status("PONG");
     throw unsupported(
       `${name} is not allowed from scripts, which reach only their keys: send it as a command of its own`,
     );
+  }
+
+  private publish([channel, text]: Args): Reply {
+    const { valueBytesMax, receivers } = this.request;
+    this.checkWrite([channel, text]);
+    checkMessage(text, valueBytesMax);
+    this.publishedBytes += channel.length + text.length;
+    const bytesMax = PUBLISHED_VALUES_MAX * valueBytesMax;
+    if (this.messages.length === MESSAGES_MAX || this.publishedBytes > bytesMax)
+      throw unsupported(`a script publishes at most ${MESSAGES_MAX} messages, of ${bytesMax} bytes together`);
+    this.messages.push([channel, text]);
+    return receivers.get(channel) ?? 0;
+  }
+
+  private select([text]: Args): Reply {
+    const { db } = this.request;
+    if (integer(text) === db) return OK;
+    throw unsupported(`a script stays in database ${db}, where its keys are: send SELECT ${text} before the script`);
   }
 
   private checkWrite(words: readonly string[]): void {
@@ -108,10 +150,20 @@ export class ScriptRun implements ScriptHost {
       throw unsupported(`the writes of a script have at most ${WRITTEN_BYTES_MAX} bytes`);
   }
 
-  private runStep({ key: name, work }: Step): Reply {
-    const key = this.keys.get(name);
-    if (key === undefined)
+  /** The script goes on as if a lacking key were empty, so that one run finds many of them. */
+  private addLacking(name: string): Key {
+    const { derivesKeys, keys, nowUs } = this.request;
+    if (!derivesKeys || !keys.some((declared) => name.startsWith(declared)))
       throw unsupported(`the script uses the key ${quoted(name)} without declaring it: pass it in KEYS`);
+    if (this.keys.size >= TRANSACTION_KEYS_MAX) throw TOO_LARGE;
+    const key: Key = { value: undefined, nowMs: Math.floor(nowUs / 1000), isChanged: false };
+    this.keys.set(name, key);
+    this.lacking.push(name);
+    return key;
+  }
+
+  private runStep({ key: name, work }: Step): Reply {
+    const key = this.keys.get(name) ?? this.addLacking(name);
     // Each command gets a new draft, because a draft keeps all its edits.
     const draft = new Draft(key.value, key.nowMs, this.request.valueBytesMax, false);
     const reply = work(draft);

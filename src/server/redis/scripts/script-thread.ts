@@ -152,6 +152,6 @@ function explained(reason: string): string {
   return reason.includes("out of bounds") ? "its calls or its data are nested too deeply" : reason;
 }
 
-function undone(text: string): JobRefusal {
+export function undone(text: string): JobRefusal {
   return new JobRefusal(`${text}; nothing was changed`);
 }
