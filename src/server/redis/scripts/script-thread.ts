@@ -2,15 +2,16 @@
  * The node's side of the thread for scripts. The first script starts the thread. A script that takes too long ends it,
  * since nothing else can stop an endless loop, and those that waited behind it go to a new one.
  */
-import type { Worker } from "node:worker_threads";
+
 import { entryNameOf } from "../../../core/crdt/encoding.js";
 import type { Edge } from "../../http/server/edge.js";
 import { ThreadFile } from "../../system/threads.js";
+import { UserCodeThread } from "../../system/user-code-thread.js";
 import { JobRefusal, UNSUPPORTED } from "../reply.js";
 import type { ScriptRequest, ScriptResult, ThreadMessage } from "./messages.js";
 
 const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
-const OPTIONS = { argv: [], execArgv: [], env: {}, resourceLimits: { maxOldGenerationSizeMb: 512 } };
+const OPTIONS = { resourceLimits: { maxOldGenerationSizeMb: 512 } };
 const INSTALL = "run npm install lua-redis-wasm@1.5.0 where murmurdb is installed, on every node";
 const START_MS_MAX = 30_000;
 /** After a thread could not start, scripts are refused for so long without another try. */
@@ -27,15 +28,15 @@ interface Call {
 }
 
 export class ScriptThread {
-  private worker: Worker | undefined;
-  private isReady = false;
+  private readonly thread = new UserCodeThread<ScriptRequest, ThreadMessage>(THREAD, {
+    onMessage: (message) => this.onMessage(message),
+    onBroken: (reason) => this.onBroken(explained(reason)),
+  });
   /** When the first thread was ready. Until then no script has waited for another. */
   private firstReadyMs = 0;
   private waiting: Call[] = [];
   /** The calls that the thread has got. It works on the first. */
   private readonly sent: Call[] = [];
-  /** The deadline of the thread's start, or of the running script. */
-  private timer: NodeJS.Timeout | undefined;
   private unavailable: { readonly refusal: JobRefusal; readonly untilMs: number } | undefined;
   private warnedMs = Number.NEGATIVE_INFINITY;
 
@@ -56,7 +57,7 @@ export class ScriptThread {
   }
 
   private advance(): void {
-    if (!this.isReady) return this.startIfNeeded();
+    if (!this.thread.isReady) return this.startIfNeeded();
     const { scriptMsMax, requestDeadlineMs } = this.edge.limits;
     while (this.waiting.length > 0 && this.sent.length < SENT_MAX) {
       const call = this.waiting.shift() as Call;
@@ -64,42 +65,25 @@ export class ScriptThread {
         call.reject(undone("TRYAGAIN this node is busy with other scripts"));
       } else {
         this.sent.push(call);
-        this.worker?.postMessage(call.request);
+        this.thread.post(call.request);
       }
     }
-    if (this.sent.length > 0 && this.timer === undefined) {
-      this.setDeadline(scriptMsMax, `it ran for more than ${scriptMsMax} ms (scriptMsMax)`);
+    if (this.sent.length > 0) {
+      this.thread.expectMessage(scriptMsMax, `it ran for more than ${scriptMsMax} ms (scriptMsMax)`);
     }
   }
 
   private startIfNeeded(): void {
-    if (this.waiting.length === 0 || this.timer !== undefined) return;
-    const worker: Worker | undefined = THREAD.start<ThreadMessage>(OPTIONS, {
-      onMessage: (message) => this.worker === worker && this.onMessage(message),
-      onEnd: (reason) => this.worker === worker && this.onBroken(explained(reason)),
-    });
-    this.worker = worker;
-    this.setDeadline(START_MS_MAX, "their thread took too long to start");
-  }
-
-  private setDeadline(afterMs: number, reason: string): void {
-    // If the node itself has stood still, the thread's answer is there already, and is read before the immediate.
-    const timer = setTimeout(() => setImmediate(() => this.timer === timer && this.onBroken(reason)), afterMs);
-    this.timer = timer;
-  }
-
-  private clearDeadline(): void {
-    clearTimeout(this.timer);
-    this.timer = undefined;
+    if (this.waiting.length === 0 || this.thread.isStarted) return;
+    this.thread.start(OPTIONS);
+    this.thread.expectMessage(START_MS_MAX, "their thread took too long to start");
   }
 
   private onMessage(message: ThreadMessage): void {
-    this.clearDeadline();
     switch (message.kind) {
       case "missing":
         return this.onBroken(`they need the package lua-redis-wasm, and ${message.reason}: ${INSTALL}`);
       case "ready":
-        this.isReady = true;
         this.firstReadyMs ||= performance.now();
         break;
       case "refused":
@@ -132,10 +116,7 @@ export class ScriptThread {
   }
 
   private endWorker(): void {
-    this.clearDeadline();
-    this.worker?.terminate().catch(() => {});
-    this.worker = undefined;
-    this.isReady = false;
+    this.thread.stop();
     this.waiting = [...this.sent.splice(0), ...this.waiting];
   }
 
