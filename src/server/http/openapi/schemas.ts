@@ -437,6 +437,10 @@ export const ANSWER_HEADERS = {
       "The fencing token of this version, which rises with each change. Only in buckets with writes: agreed.",
     schema: { type: "integer" },
   },
+  "Murmur-Clock": {
+    description: "The node's time in milliseconds since 1970, if the `Murmur-Began` of a write does not fit it.",
+    schema: { type: "integer" },
+  },
   "Murmur-Step": {
     description:
       "The `step` of `/v1/cluster`, which rises when members change or a bucket is made. Left out while it is 1.",
