@@ -27,7 +27,7 @@ const COPIES_FOR_PAGES: Record<string, string> = {
 const CORE_ROWS = [
   ["config", "ports"],
   ["crdt", "ring", "turn"],
-  ["rpc"],
+  ["rpc", "jobs"],
   ["membership", "replica"],
   ["coordinator", "repair", "cluster-log", "pubsub"],
   ["rebalance"],

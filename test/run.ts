@@ -41,7 +41,7 @@ const TOGETHER = [
   ["server/http", "server/redis", "server", "cluster/extremes", "client"],
   ["cli", "server/merge-function", "server/cluster-file", "testing"],
   ["server/storage", "server/system", "server/transport", "util", "cluster/torture", "sim/mutants"],
-  ["core", "core/membership", "core/cluster-log", "core/node", "core/rpc", "core/ring"],
+  ["core", "core/membership", "core/cluster-log", "core/node", "core/jobs", "core/rpc", "core/ring"],
   ["core/crdt"],
 ];
 /** Long tests whose names begin so run first. They do the same each time, so a failure there is never a matter of luck. */

@@ -37,7 +37,7 @@ export function openFeeds(
   const answers: JournalAnswers = new JournalAnswers({ ...shared, journals, hybridClock });
   const isReady = (member: NodeId) =>
     member === self ? readiness.rebuilding === 0 : network.peers.readyPartitionsOf(member)?.length === 0;
-  const upkeep = new JournalUpkeep({ ...shared, journals, isAlive, isReady });
+  const upkeep = new JournalUpkeep({ ...shared, jobs: node.jobs, journals, isAlive, isReady });
   const { many, lists, everyNode } = coordinators;
   node.derived.add(journals);
   journals.follow();

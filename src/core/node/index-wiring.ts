@@ -30,7 +30,7 @@ export function openIndexes(
     ring,
     hybridClock,
     indexEntries,
-    throttle: background.throttle,
+    jobs: node.jobs,
     onDamaged: (row) => replica.onDamaged(row),
     onDisorder: () => background.storeRebuild.begin(),
   });

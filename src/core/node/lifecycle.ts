@@ -8,7 +8,8 @@ import type { NodeParts } from "./wiring.js";
 /** A part with timers or unfinished work. One that only acts when it is asked has no `start`. */
 interface Service {
   start?(): void;
-  stop(): void;
+  /** A job has no `stop`, because the runner stops all jobs. */
+  stop?(): void;
   /** The service reads the Merkle trees or depends on one that does, so it starts when they cover all stored rows. */
   readonly needsTrees?: true;
 }
@@ -22,7 +23,7 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
   return [
     { stop: () => network.rpc.close() },
     incarnation,
-    background.throttle,
+    background.jobs,
     coordinators.agreedCells,
     coordinators.single.backupHold,
     coordinators.increments,
@@ -52,8 +53,8 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
   ];
 }
 
-function afterTrees(service: Required<Pick<Service, "start" | "stop">>): Service {
-  return { start: () => service.start(), stop: () => service.stop(), needsTrees: true };
+function afterTrees(service: Service & { start(): void }): Service {
+  return { start: () => service.start(), stop: () => service.stop?.(), needsTrees: true };
 }
 
 export class Lifecycle {
@@ -86,7 +87,7 @@ export class Lifecycle {
   stop(onStopped: () => void): void {
     const { local, incarnation } = this.parts;
     this.isStopped = true;
-    for (const service of [...this.services].reverse()) service.stop();
+    for (const service of [...this.services].reverse()) service.stop?.();
     // The record of a clean stop must be the last write.
     local.merkle.stop(() => incarnation.hybridClock.stop(onStopped));
   }

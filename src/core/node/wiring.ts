@@ -27,6 +27,7 @@ import { type OwnAnswer, read } from "../coordinator/read.js";
 import { Latencies, withLatencyTracking } from "../coordinator/replica-latency.js";
 import { Transactions } from "../coordinator/transactions.js";
 import type { Actor } from "../crdt/stamp.js";
+import { JobRunner } from "../jobs/runner.js";
 import { MemberAbilities } from "../membership/member-abilities.js";
 import type { IncarnationStore } from "../membership/peer-incarnations.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
@@ -47,7 +48,6 @@ import { RestoredRows } from "../repair/restored-rows.js";
 import { RowRepair } from "../repair/row-repair.js";
 import { Scrub } from "../repair/scrub.js";
 import { StoreRebuild } from "../repair/store-rebuild.js";
-import { Throttle } from "../repair/throttle.js";
 import { TokenExchange } from "../repair/token-exchange.js";
 import { TombstoneCollection } from "../repair/tombstone-collection.js";
 import { Acceptor } from "../replica/acceptor.js";
@@ -127,6 +127,7 @@ export interface NodeBase extends Buckets {
   readonly world: World;
   /** Adds the records that follow from rows to the commits of `world.storage`. */
   readonly derived: DerivedWrites;
+  readonly jobs: JobRunner;
   readonly config: ClusterConfig;
   readonly limits: Limits;
   readonly ring: Ring;
@@ -187,6 +188,7 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
     turn,
     world,
     derived,
+    jobs: new JobRunner({ ...world, limits, isBusy: () => host.isServing() }),
     config,
     limits,
     ring,
@@ -290,7 +292,7 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
   const { hybridClock, readiness, acceptorStatus } = incarnation;
   const peers = (): Peers => all().network.peers;
   const isConfirmed = () => peers().isConfirmed;
-  const merkle = new Merkle(world, limits, ring);
+  const merkle = new Merkle(world, limits, ring, node.jobs);
   const collectedRows = new CollectedRows(world.clock, limits);
   const entryAges = new EntryAges({
     meter: world.meter,
@@ -420,7 +422,7 @@ function incarnationStoreIn(storage: Storage): IncarnationStore {
 
 /** What the parts of background repair share, and what they tell one another. */
 function sharedByRepair({ node, incarnation, local, network }: Opened) {
-  const { world, limits, ring, host, isAlive, latticeOf, all } = node;
+  const { world, limits, ring, jobs, isAlive, latticeOf, all } = node;
   const { clock, random, meter, log, storage } = world;
   const { hybridClock, readiness } = incarnation;
   const { replica, marks, merkle, entryAges, restoredRows, tombstones, hints, acceptor } = local;
@@ -448,7 +450,8 @@ function sharedByRepair({ node, incarnation, local, network }: Opened) {
     hints,
     latticeOf,
     restoredRows,
-    throttle: new Throttle({ clock, limits, isBusy: () => host.isServing() }),
+    jobs,
+    throttle: jobs.throttle,
     incarnationsWith: (peer: NodeId) => `${hybridClock.actor} ${peers.actorOf(peer)}`,
     canFetch: (peer: NodeId) => peers.can(peer, "fetch"),
     hasSegments: (peer: NodeId) => peers.can(peer, "segments"),
@@ -497,7 +500,7 @@ function openRepair(opened: Opened) {
   const hintDelivery = new HintDelivery(shared);
   const flushes = new Flushes(shared);
   return {
-    throttle: shared.throttle,
+    jobs: node.jobs,
     antiEntropy,
     tombstoneCollection,
     purge: new Purge(shared),

@@ -21,6 +21,7 @@ import { FIRST_STEP, type Progress } from "../ring/topology.js";
 import { Copying, type CopyingParts, partitionsToCopy } from "./copying.js";
 import { HandOver, type HandOverParts, isStored } from "./hand-over.js";
 import { isOutside, type ReroutingParts, rerouteHints } from "./hint-rerouting.js";
+import { PartitionDrop } from "./partition-drop.js";
 
 type MovesParts = CopyingParts &
   HandOverParts &
@@ -64,8 +65,11 @@ export class Moves {
   private isBusy = false;
   private pauses = 1;
   private cancelTick: Cancel | undefined;
+  private readonly drop: PartitionDrop;
 
-  constructor(private readonly parts: MovesParts) {}
+  constructor(private readonly parts: MovesParts) {
+    this.drop = new PartitionDrop(parts);
+  }
 
   /** Begins the work of the present step. The Merkle trees must be built. */
   start(): void {
@@ -234,8 +238,8 @@ export class Moves {
       actor,
       old: partitionsWhere(ring, (placement, partition) => ownersIn(old, placement, partition).includes(ring.self)),
       toCopy: partitionsToCopy(ring),
-      stale: new HandOver(parts, this.staleNow(), isOver),
-      lost: new HandOver(parts, lost, isOver),
+      stale: new HandOver(parts, this.drop, this.staleNow(), isOver),
+      lost: new HandOver(parts, this.drop, lost, isOver),
       copying: phase === "copy" ? new Copying(parts, onPulled) : undefined,
       areHintsRouted: false,
     };

@@ -5,13 +5,16 @@
  */
 
 import { jitter } from "../../util/seeded-random.js";
-import { type Cancel, type Storage, StorageDamage } from "../ports.js";
+import { busy, done, idle, type Job, type Step } from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import { type Read, type Storage, StorageDamage } from "../ports.js";
 import { type Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
+import { shareOfWalk } from "../replica/slice.js";
 import type { SyncParts } from "./blocks.js";
 
-interface UpkeepParts extends Pick<SyncParts, "clock" | "random" | "limits" | "storage" | "entryAges"> {
+interface UpkeepParts extends Pick<SyncParts, "jobs" | "ring" | "random" | "limits" | "storage" | "entryAges"> {
   readonly acceptor: Acceptor;
   readonly hybridClock: Pick<HybridClock, "advance">;
   /** Whether a peer has answered since the start. Until then nothing shows whether this node's clock is right. */
@@ -28,45 +31,57 @@ const SPREAD = 0.2;
 const FLOOR_AGE_MS = 60_000;
 const SETTLED_PER_SLICE = 16;
 
-export class AgreementUpkeep {
+export class AgreementUpkeep implements Job {
+  readonly name = "agreement-upkeep";
+  readonly priority = "steady";
+  private readonly job: JobRun;
   private position: Uint8Array = ALL_AGREEMENTS.from;
-  private cancelTick: Cancel | undefined;
 
   constructor(
     private readonly parts: UpkeepParts,
     private readonly isNeeded: () => boolean,
-  ) {}
+  ) {
+    this.job = parts.jobs.add(this);
+  }
 
   /** Begins later: until this node has compared its clock with others, it may be wrong, and the floor never falls. */
   start(): void {
-    this.tickAfter(INTERVAL_MS);
+    this.job.start(this.about(INTERVAL_MS));
   }
 
-  stop(): void {
-    this.cancelTick?.();
+  shareDone(): number {
+    return shareOfWalk(this.position, this.parts.ring.placements);
   }
 
-  private tickAfter(delayMs: number): void {
-    const { clock, random } = this.parts;
-    this.cancelTick = clock.after(jitter(random, delayMs, SPREAD), () => {
-      this.tickAfter(this.isNeeded() && this.handleSlice() ? PAUSE_MS : INTERVAL_MS);
-    });
+  nextReads(): Read[] {
+    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    return this.isNeeded() ? [{ from: this.position, to: ALL_AGREEMENTS.to, rowsMax, bytesMax }] : [];
   }
 
-  /** Prunes and settles one slice of records. Returns whether more records follow. */
-  private handleSlice(): boolean {
+  /** Prunes and settles one slice of records. */
+  step(step: Step): void {
+    if (!this.isNeeded()) return step.end(idle(this.about(INTERVAL_MS)));
     const { storage, limits, acceptor, entryAges, hybridClock, isConfirmed, settle } = this.parts;
-    if (this.position === ALL_AGREEMENTS.from && isConfirmed() && !entryAges.isClockOff) {
+    const from = this.position;
+    const isFirst = from === ALL_AGREEMENTS.from;
+    if (isFirst && isConfirmed() && !entryAges.isClockOff) {
       acceptor.raiseFloor(Math.floor((entryAges.passedMs - FLOOR_AGE_MS) * 1000), () => {});
     }
-    const isFirst = this.position === ALL_AGREEMENTS.from;
-    const keys = agreementKeysFrom(storage, this.position, limits.scanRowsMax, limits.scanBytesMax);
+    // If the scan meets damage, the walk begins anew, so that the floor still rises.
+    this.position = ALL_AGREEMENTS.from;
+    const keys = storage.scan(from, ALL_AGREEMENTS.to, limits.scanRowsMax, limits.scanBytesMax).map(({ key }) => key);
+    step.count(keys.length);
     // Peers remember how far the clock was, so a disk that is set back to an earlier state is recognized.
     if (isFirst && keys.length > 0) hybridClock.advance();
     for (const row of acceptor.prune(keys).slice(0, SETTLED_PER_SLICE)) settle(row);
     const last = keys.at(-1);
-    this.position = last === undefined ? ALL_AGREEMENTS.from : positionAfter(last);
-    return last !== undefined;
+    if (last === undefined) return step.end(done(this.about(INTERVAL_MS)));
+    this.position = positionAfter(last);
+    step.end(busy(this.about(PAUSE_MS)));
+  }
+
+  private about(pauseMs: number): number {
+    return jitter(this.parts.random, pauseMs, SPREAD);
   }
 }
 

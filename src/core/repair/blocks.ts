@@ -11,6 +11,8 @@ import { DIGEST_BYTES } from "../../util/hash.js";
 import type { Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import type { JobRunner } from "../jobs/runner.js";
+import type { Throttle } from "../jobs/throttle.js";
 import type { Clock, Log, Meter, NodeId, Row, Storage } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { Marks } from "../replica/marks.js";
@@ -39,7 +41,6 @@ import type { Rpc } from "../rpc/rpc.js";
 import { CoveredCells } from "./covered-cells.js";
 import type { DiskNewsExchange } from "./disk-news.js";
 import type { RestoredRows } from "./restored-rows.js";
-import type { Throttle } from "./throttle.js";
 
 /** The parts of a node that a sync uses. */
 export interface SyncParts {
@@ -69,6 +70,7 @@ export interface SyncParts {
   /** Whether a peer is connected and understands `sync-span`. */
   readonly hasSegments: (peer: NodeId) => boolean;
   readonly throttle: Throttle;
+  readonly jobs: JobRunner;
   readonly diskNews: DiskNewsExchange;
 }
 

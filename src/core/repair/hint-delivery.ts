@@ -4,6 +4,7 @@
 
 import { jitter, type Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
+import type { Throttle } from "../jobs/throttle.js";
 import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HintCounts, SentHint } from "../replica/hint-index.js";
@@ -12,7 +13,6 @@ import type { Ring } from "../ring/ring.js";
 import { FIRST_STEP } from "../ring/topology.js";
 import type { MergeResult } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
-import type { Throttle } from "./throttle.js";
 
 interface HintDeliveryParts {
   readonly clock: Clock;

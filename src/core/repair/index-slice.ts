@@ -57,6 +57,8 @@ export class IndexSlice {
   readonly writes: Write[] = [];
   /** Whether a record could not be read, so that entries of this slice may still be wrong. */
   hasDamage = false;
+  /** How many records the slice has compared. */
+  records = 0;
   /** The scan that the slice makes. */
   readonly scan: Exclude<Read, Uint8Array>;
   /** Where the walk goes on if nothing is left in this space of the store. */
@@ -88,6 +90,7 @@ export class IndexSlice {
     const { from, to, rowsMax, bytesMax } = this.scan;
     if (from[0] === SPACE.rows) {
       const { rows, next, gapFrom } = readSlice(storage, from, to, this.scan);
+      this.records = rows.length;
       this.hasDamage = gapFrom !== undefined;
       for (const { key } of rows) this.addMissing(key, true);
       return next;
@@ -96,6 +99,7 @@ export class IndexSlice {
       const records = storage.scan(from, to, rowsMax, bytesMax);
       let bytes = 0;
       for (const record of records) {
+        this.records++;
         if (from[0] === SPACE.indexes) bytes += this.dropIfSurplus(record);
         else this.addMissing(rowOfAgreementKey(record.key), false);
         if (bytes >= bytesMax || record === records.at(-1)) return positionAfter(record.key);

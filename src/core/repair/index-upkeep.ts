@@ -5,32 +5,36 @@
 
 import { wordAt } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
-import { type Cancel, StorageDamage, type Write } from "../ports.js";
+import { busy, done, type Job, type Step } from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import type { Read, Write } from "../ports.js";
 import { ALL_INDEXES, type KeptIndex, keyAt } from "../replica/index-entries.js";
 import { definitionOf, type IndexStatus, IndexWalk, type WalkParts } from "./index-walk.js";
 import type { ScrubOrder } from "./scrub.js";
 
-const RETRY_MS = 1000;
-
-export class IndexUpkeep {
+export class IndexUpkeep implements Job {
+  readonly name = "index-drop";
+  readonly priority = "yielding";
+  private readonly job: JobRun;
   /** The walks by the numbers of their indexes. */
   private readonly walks = new Map<number, IndexWalk>();
   private isRunning = false;
-  private cancelSweep: Cancel | undefined;
+  /** The last entry that was deleted, while there may be more. */
+  private lastDeleted: Uint8Array | undefined;
 
   constructor(private readonly parts: WalkParts) {
+    this.job = parts.jobs.add(this);
     this.follow();
   }
 
   start(): void {
     this.isRunning = true;
     for (const walk of this.walks.values()) walk.start();
-    this.sweep();
+    this.job.start();
   }
 
   stop(): void {
     this.isRunning = false;
-    this.cancelSweep?.();
     for (const walk of this.walks.values()) walk.stop();
   }
 
@@ -43,9 +47,9 @@ export class IndexUpkeep {
       walk.stop();
       this.walks.delete(walk.index.number);
     }
-    // The commit deletes the progress, and makes the last entries durable, so that the sweep finds them.
+    // The commit deletes the progress, and makes the last entries durable, so that the next step finds them.
     const deletes = dropped.map(({ index }) => ({ key: keyAt(index.number), value: undefined }));
-    if (deletes.length > 0 && this.isRunning) this.parts.storage.commit(deletes, () => this.sweep());
+    if (deletes.length > 0 && this.isRunning) this.parts.storage.commit(deletes, () => this.job.wake());
     const added = indexes.filter(({ number }) => !this.walks.has(number));
     for (const index of added) {
       const walk = new IndexWalk(this.parts, index, () => this.showBuilding());
@@ -88,35 +92,29 @@ export class IndexUpkeep {
     each(walks, runOne, (counts) => onEnd(counts.reduce((sum, count) => sum + count, 0)));
   }
 
-  /** Deletes a slice of the entries that belong to no index in effect, and then the next one. */
-  private sweep(): void {
-    const { storage, throttle, clock } = this.parts;
-    this.cancelSweep?.();
-    const deletes = this.isRunning ? this.leftOver() : [];
-    if (deletes.length === 0) return;
-    storage.commit(deletes, (error) => {
-      if (!this.isRunning) return;
-      this.cancelSweep?.();
-      const next = () => this.sweep();
-      this.cancelSweep = error === undefined ? throttle.soon(next) : clock.after(RETRY_MS, next);
-    });
+  nextReads(): Read[] {
+    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    return this.lastDeleted === undefined ? [] : [{ from: this.lastDeleted, to: ALL_INDEXES.to, rowsMax, bytesMax }];
+  }
+
+  /** Deletes a slice of the entries that belong to no index in effect. */
+  step(step: Step): void {
+    const deletes = this.leftOver();
+    this.lastDeleted = deletes.at(-1)?.key;
+    step.count(deletes.length);
+    if (deletes.length === 0) step.end(done());
+    else step.commit(deletes, () => busy());
   }
 
   private leftOver(): Write[] {
     const { storage, limits } = this.parts;
-    try {
-      for (let from: Uint8Array = ALL_INDEXES.from; ; ) {
-        const [first] = storage.scan(from, ALL_INDEXES.to, 1);
-        if (first === undefined) return [];
-        const number = wordAt(first.key, 1);
-        const to = number === 2 ** 32 - 1 ? ALL_INDEXES.to : keyAt(number + 1);
-        if (this.walks.has(number)) from = to;
-        else return storage.scan(first.key, to, limits.scanRowsMax).map(({ key }) => ({ key, value: undefined }));
-      }
-    } catch (error) {
-      // Entries that cannot be read only take room.
-      if (!(error instanceof StorageDamage)) throw error;
-      return [];
+    for (let from: Uint8Array = ALL_INDEXES.from; ; ) {
+      const [first] = storage.scan(from, ALL_INDEXES.to, 1);
+      if (first === undefined) return [];
+      const number = wordAt(first.key, 1);
+      const to = number === 2 ** 32 - 1 ? ALL_INDEXES.to : keyAt(number + 1);
+      if (this.walks.has(number)) from = to;
+      else return storage.scan(first.key, to, limits.scanRowsMax).map(({ key }) => ({ key, value: undefined }));
     }
   }
 

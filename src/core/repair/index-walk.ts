@@ -10,16 +10,27 @@
  */
 
 import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
-import type { Cancel, Write } from "../ports.js";
+import {
+  blocked,
+  busy,
+  done,
+  idle,
+  type Job,
+  type Outcome,
+  type Step,
+  UNTIL_REPAIRED,
+  UNTIL_WRITABLE,
+} from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import type { Read, Write } from "../ports.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { type KeptIndex, keyAt } from "../replica/index-entries.js";
-import { whenCached } from "../replica/read-ahead.js";
 import { keyOfRow, ownRecord, readOwnRecord, sortOfRow } from "../replica/rows.js";
 import { bool, bytesOrNone, longText, struct, type TypeOf, u53, u64 } from "../rpc/fields.js";
 import type { SyncParts } from "./blocks.js";
 import { IndexSlice, type SliceParts, shareBefore, startOf, type ValueCounts } from "./index-slice.js";
 
-export interface WalkParts extends SliceParts, Pick<SyncParts, "clock" | "meter" | "log" | "throttle"> {
+export interface WalkParts extends SliceParts, Pick<SyncParts, "clock" | "meter" | "log" | "jobs"> {
   readonly hybridClock: Pick<HybridClock, "actor" | "nowMs">;
 }
 
@@ -83,14 +94,18 @@ export function definitionOf({ number, bucket, fields }: KeptIndex): string {
   return JSON.stringify([number, bucket, fields]);
 }
 
-export class IndexWalk {
+export class IndexWalk implements Job {
+  readonly name = "index-walk";
+  readonly subject: string;
+  readonly priority = "yielding";
+  private readonly job: JobRun;
   /** The progress that is durable. */
   private progress: Progress;
   private isDue: boolean;
   private order: Order | undefined;
   private hasWarned = false;
-  /** Cancels the next step, or makes the walk ignore the end of its pending commit. It is undefined unless it runs. */
-  private cancel: Cancel | undefined;
+  /** Whether the walk was blocked, so that it needs a commit before it reads again. */
+  private mustSave = false;
 
   constructor(
     private readonly parts: WalkParts,
@@ -100,6 +115,8 @@ export class IndexWalk {
     const stored = this.storedProgress();
     this.progress = stored ?? UNBUILT;
     this.isDue = stored?.isDue ?? false;
+    this.subject = `${index.bucket}/${index.name}`;
+    this.job = parts.jobs.add(this);
   }
 
   get isBuilt(): boolean {
@@ -107,12 +124,11 @@ export class IndexWalk {
   }
 
   start(): void {
-    this.save(this.progress);
+    this.job.startWith((step) => this.save(step, this.progress));
   }
 
   stop(): void {
-    this.cancel?.();
-    this.cancel = undefined;
+    this.parts.jobs.remove(this.job);
     this.endOrder();
   }
 
@@ -121,70 +137,86 @@ export class IndexWalk {
     this.progress = UNBUILT;
     this.onBuiltChanged();
     this.endOrder();
-    if (this.cancel !== undefined) this.save(UNBUILT);
+    if (this.job.isRunning) this.start();
   }
 
   /** Asks for a walk, after the running one if there is one. Returns the write that remembers this over a restart. */
   doubt(): Write {
     const isResting = this.progress.position === undefined && this.isBuilt && this.order === undefined;
-    if (!this.isDue && isResting && this.cancel !== undefined) this.after(PAUSE_MS, () => this.begin());
+    if (!this.isDue && isResting && this.job.isRunning) this.job.start(PAUSE_MS);
     this.isDue = true;
     return this.recordOf(this.progress);
   }
 
   /** Walks through the index now, if it is built. `onEnd` gets the number of entries that were wrong or missing. */
   run(isCheck: boolean, onEnd: (wrong: number) => void): void {
-    if (!this.isBuilt || this.cancel === undefined) return onEnd(0);
+    if (!this.isBuilt || !this.job.isRunning) return onEnd(0);
     // A check mends nothing, so the walk that it interrupts has to be made again.
     this.isDue ||= this.progress.position !== undefined;
     this.order = { isCheck, wrong: 0, onEnd };
-    this.begin();
+    this.job.startWith((step) => this.begin(step));
   }
 
   status(): IndexStatus {
     const { bucket, name, fields, number } = this.index;
-    const { isBuilt, position, counted, lastCounted } = this.progress;
+    const { isBuilt, counted, lastCounted } = this.progress;
     const { indexed: entries, unindexed, example } = isBuilt ? lastCounted : counted;
-    const progress = isBuilt ? 1 : position === undefined ? 0 : shareBefore(position);
+    const progress = isBuilt ? 1 : this.shareDone();
     const unindexedExample = example && { key: keyOfRow(example), sort: sortOfRow(example) };
     return { bucket, name, fields, number, isBuilt, progress, entries, unindexed, unindexedExample };
   }
 
-  private begin(): void {
+  shareDone(): number {
+    const { position } = this.progress;
+    return position === undefined ? 0 : shareBefore(position);
+  }
+
+  nextReads(): Read[] {
+    const slice = this.nextSlice();
+    return slice === undefined ? [] : [slice.scan];
+  }
+
+  step(step: Step): void {
+    const slice = this.nextSlice();
+    if (this.mustSave) this.save(step, this.progress);
+    else if (slice === undefined) this.begin(step);
+    else this.walk(step, slice);
+  }
+
+  private nextSlice(): IndexSlice | undefined {
+    const { position, counted } = this.progress;
+    return position && new IndexSlice(this.parts, this.index, position, { ...counted });
+  }
+
+  private begin(step: Step): void {
     this.isDue &&= this.order?.isCheck === true;
     this.progress = { ...this.progress, position: startOf(this.index), counted: NO_COUNTS };
-    this.save(this.progress);
+    this.save(step, this.progress);
   }
 
-  /** Schedules what follows from the durable progress. */
-  private goOn(): void {
-    const { storage, throttle, clock, limits } = this.parts;
-    const { position, counted, endedAtMs } = this.progress;
-    if (position !== undefined) {
-      const slice = new IndexSlice(this.parts, this.index, position, { ...counted });
-      this.cancel = whenCached(storage, slice.scan, () => throttle.soon(() => this.walk(slice)));
-    } else if (!this.isBuilt) this.begin();
-    else {
-      const restMs = Math.min(limits.scrubIntervalMs, endedAtMs + limits.scrubIntervalMs - clock.wallMs());
-      this.after(this.isDue ? PAUSE_MS : Math.max(PAUSE_MS, restMs), () => this.begin());
-    }
+  /** The pause between two walks. */
+  private pauseMs(): number {
+    const { clock, limits } = this.parts;
+    const restMs = Math.min(limits.scrubIntervalMs, this.progress.endedAtMs + limits.scrubIntervalMs - clock.wallMs());
+    return this.isDue ? PAUSE_MS : Math.max(PAUSE_MS, restMs);
   }
 
-  private walk(slice: IndexSlice): void {
+  private walk(step: Step, slice: IndexSlice): void {
     const { storage, clock } = this.parts;
     const position = slice.compare();
     const { writes, counts } = slice;
     // An operator's repair must end, and reports damaged rows itself.
-    if (slice.hasDamage && this.order === undefined) return this.wait("a damaged record is repaired (`murmur repair`)");
+    if (slice.hasDamage && this.order === undefined) return step.end(this.wait(UNTIL_REPAIRED));
     const bytes = writes.reduce((sum, { key, value }) => sum + (value ? key.length + value.length : 0), 0);
     const mayWrite = this.order?.isCheck !== true && (bytes === 0 || storage.claimRoom(bytes));
-    if (!mayWrite && this.order === undefined) return this.wait("the disk has room");
+    if (!mayWrite && this.order === undefined) return step.end(this.wait("the disk has room"));
     this.isDue ||= slice.hasDamage || (!mayWrite && writes.length > 0 && this.order?.isCheck === false);
     // A check mends nothing, so it must not postpone the next walk that does.
     const endedAtMs = this.order?.isCheck === true ? this.progress.endedAtMs : Math.floor(clock.wallMs());
     const ended = { isBuilt: true, lastCounted: counts, endedAtMs };
     const next = { ...this.progress, position, counted: counts, ...(position === undefined ? ended : {}) };
-    this.save(next, mayWrite ? writes : [], writes.length);
+    step.count(slice.records);
+    this.save(step, next, mayWrite ? writes : [], writes.length);
   }
 
   /** Called when a slice is durable, before its progress counts. */
@@ -204,36 +236,28 @@ export class IndexWalk {
    * Commits the progress with these writes, and goes on from there. After a failure it goes on from where it was. `wrong`
    * is given after a slice: the number of its entries that were wrong or missing.
    */
-  private save(next: Progress, writes: readonly Write[] = [], wrong?: number): void {
-    let isWanted = true;
-    this.cancel?.();
-    this.cancel = () => {
-      isWanted = false;
-    };
-    this.parts.storage.commit([...writes, this.recordOf(next)], (error) => {
-      if (!isWanted) return;
-      if (error !== undefined) return this.wait("the disk can be written");
+  private save(step: Step, next: Progress, writes: readonly Write[] = [], wrong?: number): void {
+    const onDurable = (): Outcome => {
+      this.mustSave = false;
       const wasBuilt = this.isBuilt;
       if (wrong !== undefined) this.onWalked(wrong, next);
       this.progress = next;
       if (next.isBuilt !== wasBuilt) this.onBuiltChanged();
-      this.goOn();
-    });
+      if (next.position !== undefined || !next.isBuilt) return busy();
+      return wrong === undefined ? idle(this.pauseMs()) : done(this.pauseMs());
+    };
+    step.commit([...writes, this.recordOf(next)], onDurable, () => this.wait(UNTIL_WRITABLE));
   }
 
-  private wait(until: string): void {
+  private wait(until: string): Outcome {
     const { bucket, name } = this.index;
     const work = this.isBuilt ? "check" : "building";
     if (!this.hasWarned)
       this.parts.log.warn(`the ${work} of the index ${name} of bucket ${bucket} waits until ${until}`);
     this.hasWarned = true;
     this.endOrder();
-    this.after(PAUSE_MS, () => this.save(this.progress));
-  }
-
-  private after(delayMs: number, step: () => void): void {
-    this.cancel?.();
-    this.cancel = this.parts.clock.after(delayMs, step);
+    this.mustSave = true;
+    return blocked(until, PAUSE_MS);
   }
 
   private endOrder(): void {

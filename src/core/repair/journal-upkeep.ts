@@ -8,7 +8,9 @@
  */
 
 import type { Limits } from "../config/limits.js";
-import { type Cancel, type NodeId, type Row, StorageDamage, type World } from "../ports.js";
+import { busy, done, idle, type Job, type Step } from "../jobs/job.js";
+import type { JobRun, JobRunner } from "../jobs/runner.js";
+import { type NodeId, type Read, type Row, StorageDamage, type World } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { FeedHorizon } from "../replica/horizon.js";
 import {
@@ -26,6 +28,7 @@ import type { Ring } from "../ring/ring.js";
 
 interface JournalUpkeepParts {
   readonly world: Pick<World, "storage" | "clock" | "meter">;
+  readonly jobs: JobRunner;
   readonly limits: Limits;
   readonly ring: Pick<Ring, "topology" | "members">;
   readonly journals: Pick<Journals, "all" | "numbered" | "concerns">;
@@ -36,14 +39,16 @@ interface JournalUpkeepParts {
   readonly isReady: (node: NodeId) => boolean;
 }
 
-/** How many records of one journal a turn deletes, usually and at most, and the rest between two such turns. */
+/** How many records of one journal a step deletes, usually and at most. */
 const PIECE_ROWS = 256;
 const PIECE_ROWS_MAX = 16_384;
-const PIECE_REST_MS = 2;
 /** How long entries are kept while the disk is full. That is enough for the readers that keep up. */
 const KEPT_ON_FULL_DISK_MS = 60_000;
 
-export class JournalUpkeep {
+export class JournalUpkeep implements Job {
+  readonly name = "journal-trim";
+  readonly priority = "steady";
+  private readonly job: JobRun;
   private connectedSinceMs: number | undefined;
   private wholeSinceMs: number | undefined;
   /** The buckets whose journals have a gauge. */
@@ -52,27 +57,20 @@ export class JournalUpkeep {
   private readonly readableAfter = new WeakMap<Journal, number>();
   /** For each journal whose last piece was full, how many entries had been appended by then. */
   private readonly appendedAtFullPiece = new WeakMap<Journal, number>();
-  private cancel: Cancel | undefined;
-  /** `idle`: there is no journal, so nothing runs until the topology changes. */
-  private state: "stopped" | "idle" | "running" = "stopped";
+  /** Where the removal of abandoned records goes on, while there are any. */
+  private abandonedFrom: Uint8Array | undefined;
 
-  constructor(private readonly parts: JournalUpkeepParts) {}
+  constructor(private readonly parts: JournalUpkeepParts) {
+    this.job = parts.jobs.add(this);
+  }
 
   start(): void {
-    this.state = "idle";
-    this.wake();
+    this.job.start();
   }
 
   /** A feed may have been switched on or off. */
   wake(): void {
-    if (this.state !== "idle") return;
-    this.state = "running";
-    this.tick();
-  }
-
-  stop(): void {
-    this.state = "stopped";
-    this.cancel?.();
+    this.job.wake();
   }
 
   /** Whether the feeds allow the collection of this row's tombstone now. */
@@ -80,24 +78,35 @@ export class JournalUpkeep {
     return !this.parts.journals.concerns(bucketOfRow(row)) || this.hasLasted(this.wholeSinceMs);
   }
 
-  private tick(): void {
-    const { world, journals, horizon, limits } = this.parts;
+  nextReads(): Read[] {
+    const { journals, limits } = this.parts;
+    const reads = journals.all.map((journal) =>
+      journal.readAfter(this.readableAfter.get(journal) ?? 0, this.pieceRows(journal)),
+    );
+    const from = this.abandonedFrom;
+    if (from !== undefined)
+      reads.push({ from, to: ALL_JOURNALS.to, rowsMax: PIECE_ROWS, bytesMax: limits.scanBytesMax });
+    return reads;
+  }
+
+  step(step: Step): void {
+    const { journals, horizon, limits } = this.parts;
     this.watchMembers();
     horizon.save();
-    const pieces = [this.abandoned(), ...journals.all.map((journal) => this.trimmed(journal))];
+    const abandoned = this.abandoned();
+    this.abandonedFrom = abandoned.at(-1)?.key;
+    const pieces = [abandoned, ...journals.all.map((journal) => this.trimmed(journal))];
     this.dropGauges();
     const deletes = pieces.flat().map(({ key }) => ({ key, value: undefined }));
-    const goOn = (restMs: number) => {
-      if (this.state === "running") this.cancel = world.clock.after(restMs, () => this.tick());
-    };
+    step.count(deletes.length);
     if (deletes.length > 0) {
       const hasMore = pieces.some((rows) => rows.length >= PIECE_ROWS);
-      world.storage.commit(deletes, (error) => goOn(hasMore && !error ? PIECE_REST_MS : limits.reapIntervalMs));
-    } else if (journals.all.length > 0) goOn(limits.reapIntervalMs);
+      step.commit(deletes, () => (hasMore ? busy() : done(limits.reapIntervalMs)));
+    } else if (journals.all.length > 0) step.end(done(limits.reapIntervalMs));
     else {
-      this.state = "idle";
       this.connectedSinceMs = undefined;
       this.wholeSinceMs = undefined;
+      step.end(idle());
     }
   }
 
@@ -146,8 +155,7 @@ export class JournalUpkeep {
       (entry.position >= end.position ||
         (entry.position >= keptSinceUs && end.offset - entry.offset <= limits.feedBytesMax));
     const after = this.readableAfter.get(journal) ?? 0;
-    // A piece waits for its commit. It grows by what was appended meanwhile, or bulk writes would outrun the trimming.
-    const appendedSince = journal.appended - (this.appendedAtFullPiece.get(journal) ?? journal.appended);
+    const rowsMax = this.pieceRows(journal);
     this.appendedAtFullPiece.delete(journal);
     try {
       const [first] = journal.rowsAfter(after, 1).map(entryUnlessDamaged);
@@ -155,7 +163,7 @@ export class JournalUpkeep {
       const bytes = Math.max(0, end.offset - (first?.offset ?? end.offset));
       world.meter.gauge("murmur_feed_journal_bytes", bytes, { bucket: journal.bucket });
       if (isKept(first)) return [];
-      const rows = journal.rowsAfter(after, Math.min(PIECE_ROWS + appendedSince, PIECE_ROWS_MAX));
+      const rows = journal.rowsAfter(after, rowsMax);
       const kept = rows.findIndex((row) => isKept(entryUnlessDamaged(row)));
       if (kept < 0) this.appendedAtFullPiece.set(journal, journal.appended);
       return kept < 0 ? rows : rows.slice(0, kept);
@@ -165,6 +173,12 @@ export class JournalUpkeep {
       this.readableAfter.set(journal, Math.max(after, keptSinceUs));
       return [];
     }
+  }
+
+  /** A piece waits for its commit and its turn. It grows by what was appended meanwhile, or bulk writes would outrun it. */
+  private pieceRows(journal: Journal): number {
+    const appendedSince = journal.appended - (this.appendedAtFullPiece.get(journal) ?? journal.appended);
+    return Math.min(PIECE_ROWS + appendedSince, PIECE_ROWS_MAX);
   }
 
   private keptMs(): number {

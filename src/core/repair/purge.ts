@@ -2,13 +2,14 @@
  * The purge: deletes the cells that a mark covers, so that a cleared range costs later reads nothing.
  *
  * It needs no vote, because the mark answers for the cells that are gone (core/replica/marks.ts). The purge notes on disk are its
- * queue. Each turn takes some of them in their order, and deletes a slice of cells for each.
+ * queue. Each step takes some of them in their order, and deletes a slice of cells for each.
  */
 import { equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { type ClearMark, purgedCell } from "../crdt/clear-mark.js";
-import { type Cancel, type Row, type Storage, StorageDamage } from "../ports.js";
+import { blocked, busy, done, type Job, type Outcome, type Step, UNTIL_REPAIRED } from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import { type Read, type Row, type Storage, StorageDamage } from "../ports.js";
 import { type Marks, PURGE_NOTES, type PurgeNote, putPurgeNote } from "../replica/marks.js";
-import { whenCached } from "../replica/read-ahead.js";
 import {
   bucketOfRow,
   encodeRecord,
@@ -21,103 +22,78 @@ import {
 import { readSlice, SCAN_COST_ROWS, type SliceSize } from "../replica/slice.js";
 import type { SyncParts } from "./blocks.js";
 
-type PurgeParts = Pick<SyncParts, "clock" | "storage" | "limits" | "meter" | "merkle" | "latticeOf" | "throttle"> & {
+type PurgeParts = Pick<SyncParts, "storage" | "limits" | "meter" | "merkle" | "latticeOf" | "jobs"> & {
   readonly marks: Marks;
   /** Called for each damaged row; see row-repair.ts. */
   readonly onDamaged: (row: Uint8Array) => void;
 };
 
-/** A delete costs much more than a read, so a turn takes this share of the rows that a scan may read. */
+/** A delete costs much more than a read, so a step takes this share of the rows that a scan may read. */
 const SHARE_OF_SCAN = 1 / 4;
 
-export class Purge {
-  private phase: "stopped" | "idle" | "running" | "resting" = "stopped";
+export class Purge implements Job {
+  readonly name = "purge";
+  readonly priority = "yielding";
+  private readonly job: JobRun;
   /** The position among the purge notes at which the present round goes on. */
   private cursor = PURGE_NOTES.from;
   /** Whether the present round has found notes, and whether it has got any further with one of them. */
   private hasFound = false;
   private hasAdvanced = false;
-  private cancel: Cancel | undefined;
+  /** The last cell that the last step has read. The next one most likely goes on there. */
+  private lastCell: Uint8Array | undefined;
 
-  constructor(private readonly parts: PurgeParts) {}
-
-  start(): void {
-    this.phase = "idle";
-    if (this.nextNotes(1)?.length !== 0) this.wake();
+  constructor(private readonly parts: PurgeParts) {
+    this.job = parts.jobs.add(this);
   }
 
-  stop(): void {
-    this.phase = "stopped";
-    this.cancel?.();
+  start(): void {
+    this.job.start();
   }
 
   /** There is a new purge note. */
   wake(): void {
-    if (this.phase === "stopped") return;
     // The note may lie before the cursor, so another round must follow the present one.
     this.hasFound = true;
     this.hasAdvanced = true;
-    if (this.phase === "running") return;
-    this.cancel?.();
-    this.phase = "running";
-    this.scheduleTurn();
+    this.job.wake();
   }
 
-  private scheduleTurn(): void {
-    if (this.phase === "running") this.cancel = this.parts.throttle.soon(() => this.turn());
+  nextReads(): Read[] {
+    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    const from = this.lastCell;
+    return from === undefined ? [] : [{ from, to: rowWithSort(from, Uint8Array.of(0xff)), rowsMax, bytesMax }];
   }
 
-  private turn(): void {
+  step(step: Step): void {
     const { storage, limits } = this.parts;
     let rowsMax = Math.ceil(limits.scanRowsMax * SHARE_OF_SCAN);
-    const notes = this.nextNotes(Math.ceil(rowsMax / SCAN_COST_ROWS));
-    this.hasFound ||= notes?.length !== 0;
-    if (notes === undefined || notes.length === 0) return this.endRound();
+    const from = this.cursor;
+    // The round ends here if no notes follow, or if they cannot be read.
+    this.cursor = PURGE_NOTES.from;
+    this.lastCell = undefined;
+    const notes = storage.scan(from, PURGE_NOTES.to, Math.ceil(rowsMax / SCAN_COST_ROWS));
+    if (notes.length === 0) return step.end(this.endRound());
+    this.hasFound = true;
     let bytesMax = limits.scanBytesMax;
-    let goesOnAt: Uint8Array | undefined;
     for (const { key } of notes) {
       if (rowsMax <= 0 || bytesMax <= 0) break;
       this.cursor = positionAfter(key);
       const rows = this.purgeSome(key, { rowsMax, bytesMax });
       rowsMax -= rows.length;
       for (const { value } of rows) bytesMax -= value.length;
-      goesOnAt = rows.at(-1)?.key;
+      this.lastCell = rows.at(-1)?.key;
+      step.count(rows.length);
     }
-    storage.commit([], (error) => {
-      if (this.phase !== "running") return;
-      if (error !== undefined) return this.rest();
-      if (goesOnAt === undefined) return this.scheduleTurn();
-      const next = { from: goesOnAt, to: rowWithSort(goesOnAt, Uint8Array.of(0xff)), rowsMax: limits.scanRowsMax };
-      this.cancel = whenCached(storage, { ...next, bytesMax: limits.scanBytesMax }, () =>
-        this.parts.throttle.soon(() => this.turn()),
-      );
-    });
+    step.commit([], () => busy());
   }
 
-  private endRound(): void {
+  private endRound(): Outcome {
     const { hasFound, hasAdvanced } = this;
-    this.cursor = PURGE_NOTES.from;
     this.hasFound = false;
     this.hasAdvanced = false;
-    if (!hasFound) this.phase = "idle";
-    else if (hasAdvanced) this.scheduleTurn();
-    else this.rest();
-  }
-
-  /** Waits for the repair of a damaged row, or for room on the disk. */
-  private rest(): void {
-    this.phase = "resting";
-    this.cancel = this.parts.clock.after(this.parts.limits.healRetryMs, () => this.wake());
-  }
-
-  /** The notes from the cursor on, or undefined if they cannot be read. */
-  private nextNotes(notesMax: number): readonly Row[] | undefined {
-    try {
-      return this.parts.storage.scan(this.cursor, PURGE_NOTES.to, notesMax);
-    } catch (error) {
-      if (!(error instanceof StorageDamage)) throw error;
-      return undefined;
-    }
+    if (!hasFound) return done();
+    return hasAdvanced ? busy() : blocked(UNTIL_REPAIRED, this.parts.limits.healRetryMs);
   }
 
   /** Purges the next slice of the key with this note, and notes what is left. Returns the rows that it has read. */

@@ -20,10 +20,11 @@
 
 import { bytesToMapKey, compareBytes, equalBytes } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
-import { type Cancel, type Row, StorageDamage, type StorageError } from "../ports.js";
+import { blocked, busy, done, idle, type Job, type Step } from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import { type Read, type Row, StorageDamage, type StorageError } from "../ports.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { hasLeaf, LeafCheck } from "../replica/merkle/check.js";
-import { whenCached } from "../replica/read-ahead.js";
 import {
   ALL_ROWS,
   bucketOfRow,
@@ -39,7 +40,7 @@ import type { SyncParts } from "./blocks.js";
 
 type ScrubParts = Pick<
   SyncParts,
-  "clock" | "meter" | "storage" | "limits" | "ring" | "merkle" | "throttle" | "onDisorder"
+  "clock" | "meter" | "storage" | "limits" | "ring" | "merkle" | "jobs" | "onDisorder"
 > & {
   readonly hybridClock: Pick<HybridClock, "renewKeepingReadiness" | "isUnchecked">;
   readonly onDamaged: (row: Uint8Array) => void;
@@ -82,6 +83,8 @@ const WHOLE: ScrubOrder = { isCheck: false, bucket: undefined };
 /** One walk over all stored rows. */
 interface Pass extends ScrubOrder {
   rows: number;
+  /** How many leaves the walk has passed. The slow walk begins anywhere, and goes round. */
+  leaves: number;
   readonly found: ScrubFound;
   /** Called at the end of the walk. It is undefined for the slow walk, which never ends. */
   readonly onEnd: ((report: ScrubReport) => void) | undefined;
@@ -93,7 +96,10 @@ interface SoundRange {
   to: Uint8Array;
 }
 
-export class Scrub {
+export class Scrub implements Job {
+  readonly name = "scrub";
+  readonly priority = "yielding";
+  private readonly job: JobRun;
   private readonly leaves: LeafCheck;
   private pass: Pass;
   private position: Uint8Array = ALL_ROWS.from;
@@ -105,20 +111,20 @@ export class Scrub {
   private readonly undeletable = new Set<string>();
   /** What the first walk after a kill need not read, in the order of the rows. */
   private sound: SoundRange[] = [];
-  private cancel: Cancel | undefined;
+  /** Whether the walk has its position. */
+  private hasBegun = false;
 
   constructor(private readonly parts: ScrubParts) {
     this.leaves = new LeafCheck(parts.ring, parts.merkle);
     this.pass = newPass(WHOLE, undefined);
+    this.job = parts.jobs.add(this);
   }
 
   /** Begins the slow walk, unless another one is running. */
   start(): void {
-    const { clock, limits } = this.parts;
     if (this.pass.onEnd !== undefined) return;
-    if (!this.awaitsPeer()) return this.resume();
-    this.cancel?.();
-    this.cancel = clock.after(limits.syncRetryMs, () => this.start());
+    this.hasBegun = false;
+    this.job.startWith((step) => this.step(step));
   }
 
   /**
@@ -145,19 +151,14 @@ export class Scrub {
     else this.sound.push({ from, to });
   }
 
-  stop(): void {
-    this.cancel?.();
-  }
-
   /** Walks through the whole store now. A running walk is ended: its `onEnd` gets the report so far. */
   run(order: ScrubOrder, onEnd: (report: ScrubReport) => void): void {
     const interrupted = this.pass;
     const report = this.report();
-    this.cancel?.();
     this.sound = [];
     this.begin(newPass(order, onEnd), 0);
     interrupted.onEnd?.(report);
-    this.next(0);
+    this.job.start();
   }
 
   /** The report of the current walk so far. */
@@ -169,37 +170,46 @@ export class Scrub {
   /** Resumes the slow walk where it should be at this time; after a kill, begins with one walk without pauses. */
   private resume(): void {
     const { clock, limits, hybridClock } = this.parts;
-    this.cancel?.();
     const share = (clock.wallMs() % limits.scrubIntervalMs) / limits.scrubIntervalMs;
     const [onEnd, leaf] = hybridClock.isUnchecked ? [() => {}, 0] : [undefined, Math.floor(share * this.leaves.total)];
     this.begin(newPass(WHOLE, onEnd), leaf);
-    this.next(1);
   }
 
   private begin(pass: Pass, leaf: number): void {
     this.pass = pass;
+    this.hasBegun = true;
     this.hasRenewed = false;
     this.position = this.leaves.startOf(leaf);
     this.isAtLeaf = true;
   }
 
-  /** Schedules the next turn. `leaves`: how many the last turn has checked; the slow walk pauses accordingly. */
-  private next(leaves: number): void {
-    const { clock, limits, throttle, storage } = this.parts;
-    const soon = () => {
-      const read = { from: this.position, to: ALL_ROWS.to, ...this.sliceSize };
-      this.cancel = whenCached(storage, read, () => throttle.soon(() => this.turn()));
-    };
-    if (this.pass.onEnd !== undefined) soon();
-    else this.cancel = clock.after((limits.scrubIntervalMs * leaves) / this.leaves.total, soon);
+  /** The pause after a step that has checked so many leaves. Only the slow walk pauses. */
+  private pauseMs(leaves: number): number {
+    return this.pass.onEnd === undefined ? (this.parts.limits.scrubIntervalMs * leaves) / this.leaves.total : 0;
   }
 
   private get sliceSize(): SliceSize {
     return { rowsMax: this.parts.limits.scanRowsMax, bytesMax: this.parts.limits.scrubBytesMax };
   }
 
-  private turn(): void {
-    const { storage, meter, hybridClock } = this.parts;
+  shareDone(): number {
+    return Math.min(1, this.pass.leaves / this.leaves.total);
+  }
+
+  nextReads(): Read[] {
+    return this.hasBegun ? [{ from: this.position, to: ALL_ROWS.to, ...this.sliceSize }] : [];
+  }
+
+  step(step: Step): void {
+    if (this.hasBegun) return this.checkNext(step);
+    if (!this.awaitsPeer()) {
+      this.resume();
+      step.end(busy(this.pauseMs(1)));
+    } else step.end(blocked("a peer has answered", this.parts.limits.syncRetryMs));
+  }
+
+  private checkNext(step: Step): void {
+    const { storage, meter } = this.parts;
     if (this.pass.onEnd === undefined) this.hasRenewed = false;
     const first = this.leaves.numberOf(this.position);
     const slice = readSlice(storage, this.position, ALL_ROWS.to, this.sliceSize);
@@ -208,17 +218,33 @@ export class Scrub {
     meter.count("murmur_scrubbed_rows_total", {}, rows.length);
     this.checkRows(rows);
     this.skipSound();
-    if (slice.next !== undefined) return this.next(this.leaves.numberOf(this.position) - first);
-    this.sound = [];
+    step.count(rows.length);
+    const isAtEnd = slice.next === undefined;
+    const leaves = isAtEnd ? Math.max(1, this.leaves.total - first) : this.leaves.numberOf(this.position) - first;
+    this.pass.leaves += leaves;
+    if (isAtEnd) this.sound = [];
+    if (this.pass.onEnd === undefined) this.goRound(step, leaves, isAtEnd);
+    else if (isAtEnd) this.finish(step);
+    else step.end(busy());
+  }
+
+  /** A pass of the slow walk is complete when it is back where it began. */
+  private goRound(step: Step, leaves: number, isAtEnd: boolean): void {
+    if (isAtEnd) this.begin(this.pass, 0);
+    if (this.pass.leaves < this.leaves.total) return step.end(busy(this.pauseMs(leaves)));
+    this.pass = newPass(WHOLE, undefined);
+    step.end(done(this.pauseMs(leaves)));
+  }
+
+  /** Ends a walk without pauses, and goes back to the slow one. */
+  private finish(step: Step): void {
     const { onEnd, isCheck, bucket } = this.pass;
     const report = { ...this.report(), progress: 1 };
-    if (onEnd === undefined) {
-      this.begin(newPass(this.pass, undefined), 0);
-      return this.next(Math.max(1, this.leaves.total - first));
-    }
-    if (!isCheck && bucket === undefined) hybridClock.isUnchecked = false;
+    const isComplete = !isCheck && bucket === undefined;
+    if (isComplete) this.parts.hybridClock.isUnchecked = false;
     this.resume();
-    onEnd(report);
+    step.end(isComplete ? done(this.pauseMs(1)) : idle(this.pauseMs(1)));
+    onEnd?.(report);
   }
 
   private skipSound(): void {
@@ -348,5 +374,5 @@ export function isPossibleRow(ring: ScrubParts["ring"], row: Uint8Array): boolea
 }
 
 function newPass({ isCheck, bucket }: ScrubOrder, onEnd: Pass["onEnd"]): Pass {
-  return { isCheck, bucket, onEnd, rows: 0, found: { row: 0, stray: 0, gap: 0, leaf: 0, order: 0 } };
+  return { isCheck, bucket, onEnd, rows: 0, leaves: 0, found: { row: 0, stray: 0, gap: 0, leaf: 0, order: 0 } };
 }

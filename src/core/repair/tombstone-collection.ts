@@ -10,11 +10,12 @@ import { hash128 } from "../../util/hash.js";
 import { PackedMap } from "../../util/packed-map.js";
 import { jitter } from "../../util/seeded-random.js";
 import type { Actor } from "../crdt/stamp.js";
-import { type Cancel, type NodeId, type Row, type Storage, StorageDamage } from "../ports.js";
+import { blocked, busy, done, type Job, type Step } from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import { type NodeId, type Read, type Row, type Storage, StorageDamage } from "../ports.js";
 import { entriesGoneAfterMs } from "../replica/entry-age.js";
-import { whenCached } from "../replica/read-ahead.js";
 import { ALL_ROWS, partitionOfRow, partitionTokens, placementOfRow, rowBounds } from "../replica/rows.js";
-import { readSlice, type SliceSize } from "../replica/slice.js";
+import { readSlice, type SliceSize, shareOfWalk } from "../replica/slice.js";
 import { isAtRest, type Tombstones } from "../replica/tombstones.js";
 import type { Collectable, CollectTombstones, TombstoneVote } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
@@ -126,9 +127,9 @@ function hashOf(voters: Voters): number {
 
 type TombstoneCollectionParts = Pick<
   SyncParts,
-  "rpc" | "ring" | "limits" | "meter" | "clock" | "random" | "isAlive"
+  "rpc" | "ring" | "limits" | "meter" | "clock" | "random" | "isAlive" | "jobs"
 > & {
-  readonly storage: Pick<Storage, "scan" | "readAhead">;
+  readonly storage: Pick<Storage, "scan">;
   readonly tombstones: Tombstones;
   /** Whether the feeds allow the collection of a row's tombstone now: see journal-upkeep.ts. */
   readonly mayCollect: (row: Uint8Array) => boolean;
@@ -152,7 +153,16 @@ export const COLLECT_INTERVAL_SPREAD = 0.2;
 const LEAST_REST = 1 / 8;
 /** A slice is read in pieces, with requests between them: a whole one takes some milliseconds, in every second. */
 const PIECE_ROWS = 128;
-const PIECE_REST_MS = 2;
+/** A piece grows by `PIECE_ROWS` for each such wait of the one before, or the long steps of other jobs would set the pace. */
+const PIECE_WAIT_MS = 10;
+
+/** The slice that is being read. */
+interface OpenSlice {
+  /** What it may still read. */
+  rowsMax: number;
+  bytesMax: number;
+  readonly candidates: Candidate[];
+}
 
 /**
  * Walks slowly over all stored rows, a slice at a time. When it finds a dead row, all owners vote on it. Hours later
@@ -161,7 +171,10 @@ const PIECE_REST_MS = 2;
  * The larger the part of a slice that all agree on, the sooner the next slice comes. Otherwise clients could delete
  * rows faster than they are collected, and the store would grow without end.
  */
-export class TombstoneCollection {
+export class TombstoneCollection implements Job {
+  readonly name = "tombstone-collection";
+  readonly priority = "steady";
+  private readonly job: JobRun;
   private firstRound: FirstRound;
   private cursor: Uint8Array = ALL_ROWS.from;
   private passStartedMs: number;
@@ -170,12 +183,14 @@ export class TombstoneCollection {
   /** How many rows of the present slice this node leads. `agreedRows` counts those on which all owners agreed. */
   private ledRows = 0;
   private agreedRows = 0;
-  private cancelTick: Cancel | undefined;
+  private slice: OpenSlice | undefined;
+  private pieceRows = PIECE_ROWS;
 
   constructor(private readonly parts: TombstoneCollectionParts) {
     const { limits, clock } = parts;
     this.firstRound = new FirstRound(entriesGoneAfterMs(limits), limits.reapRowsMax);
     this.passStartedMs = clock.nowMs();
+    this.job = parts.jobs.add(this);
   }
 
   /** Forgets all first votes: since then other nodes may have had the rows, and sent older states on their way. */
@@ -189,57 +204,66 @@ export class TombstoneCollection {
     return this.firstRound.size;
   }
 
-  /** Begins the walk over all rows, which goes on until `stop`. */
   start(): void {
-    this.tick();
+    this.job.start();
   }
 
-  /** Handles one slice, and schedules the next. */
-  private tick(): void {
+  shareDone(): number {
+    return this.cursor === ALL_ROWS.to ? 1 : shareOfWalk(this.cursor, this.parts.ring.placements);
+  }
+
+  nextReads(): Read[] {
+    return [{ from: this.cursor, to: ALL_ROWS.to, rowsMax: this.pieceRows, bytesMax: this.parts.limits.scanBytesMax }];
+  }
+
+  /** Reads the next piece of a slice, and leads the votes after the last one. */
+  step(step: Step): void {
+    const slice = this.slice ?? this.openSlice();
+    this.slice = undefined;
+    if (!isAtRest(this.parts.ring.topology))
+      return step.end(blocked("the change of the layout has ended", this.pauseMs()));
+    const rowsMax = Math.min(slice.rowsMax, this.pieceRows);
+    const rows = this.nextRows({ rowsMax, bytesMax: slice.bytesMax });
+    step.count(rows.length);
+    this.pieceRows = Math.min(
+      this.parts.limits.scanRowsMax,
+      PIECE_ROWS * (1 + Math.floor(step.waitedMs / PIECE_WAIT_MS)),
+    );
+    for (const candidate of this.candidatesIn(rows)) slice.candidates.push(candidate);
+    slice.rowsMax -= rows.length;
+    for (const { value } of rows) slice.bytesMax -= value.length;
+    if (rows.length === rowsMax && slice.rowsMax > 0 && slice.bytesMax > 0) {
+      this.slice = slice;
+      return step.end(busy());
+    }
+    const hasPassEnded = this.cursor === ALL_ROWS.from;
+    this.vote(slice.candidates, () => step.end(hasPassEnded ? done(this.pauseMs()) : busy(this.pauseMs())));
+  }
+
+  private openSlice(): OpenSlice {
     this.firstRound.sweep();
     this.ledRows = 0;
     this.agreedRows = 0;
     const { scanRowsMax, scanBytesMax } = this.parts.limits;
-    this.readPiece({ rowsMax: scanRowsMax, bytesMax: scanBytesMax }, []);
+    return { rowsMax: scanRowsMax, bytesMax: scanBytesMax, candidates: [] };
   }
 
-  /** Reads the next piece of a slice. `left` is what the slice may still read. */
-  private readPiece(left: SliceSize, candidates: Candidate[]): void {
-    if (!isAtRest(this.parts.ring.topology)) return this.scheduleNext();
-    const rows = this.nextRows({ rowsMax: Math.min(left.rowsMax, PIECE_ROWS), bytesMax: left.bytesMax });
-    candidates.push(...this.candidatesIn(rows));
-    const rowsMax = left.rowsMax - rows.length;
-    const bytesMax = rows.reduce((bytes, { value }) => bytes - value.length, left.bytesMax);
-    if (rows.length < PIECE_ROWS || rowsMax === 0 || bytesMax <= 0) return this.vote(candidates);
-    this.cancelTick = this.beforePiece(PIECE_REST_MS, () => this.readPiece({ rowsMax, bytesMax }, candidates));
-  }
-
-  /** Runs a step that reads the next piece, after a rest. */
-  private beforePiece(restMs: number, step: () => void): Cancel {
-    const { storage, clock, limits } = this.parts;
-    const read = { from: this.cursor, to: ALL_ROWS.to, rowsMax: PIECE_ROWS, bytesMax: limits.scanBytesMax };
-    return whenCached(storage, read, () => clock.after(restMs, step));
-  }
-
-  private vote(candidates: readonly Candidate[]): void {
-    if (candidates.length === 0) return this.scheduleNext();
+  private vote(candidates: readonly Candidate[], onDone: () => void): void {
+    if (candidates.length === 0) return onDone();
     const nowMs = this.parts.clock.nowMs();
     const stageOf = (candidate: Candidate) => this.firstRound.stageOf(candidate, nowMs);
     const isAllowed = ({ row, upToUs }: Candidate) => upToUs > 0 || this.parts.mayCollect(row);
     const due = candidates.filter((candidate) => stageOf(candidate) === "due" && isAllowed(candidate));
     const unknown = candidates.filter((candidate) => stageOf(candidate) === "unknown");
-    this.secondVote(due, () => this.firstVote(this.firstRound.isFull ? [] : unknown, () => this.scheduleNext()));
+    this.secondVote(due, () => this.firstVote(this.firstRound.isFull ? [] : unknown, onDone));
   }
 
-  private scheduleNext(): void {
+  /** The pause before the next slice. */
+  private pauseMs(): number {
     const { random, limits } = this.parts;
     const share = this.agreedRows / Math.max(1, this.ledRows);
     const restMs = limits.reapIntervalMs * Math.max(LEAST_REST, 1 - share);
-    this.cancelTick = this.beforePiece(jitter(random, restMs, COLLECT_INTERVAL_SPREAD), () => this.tick());
-  }
-
-  stop(): void {
-    this.cancelTick?.();
+    return jitter(random, restMs, COLLECT_INTERVAL_SPREAD);
   }
 
   /** The collectable rows that this node leads, if all their owners are up. */

@@ -13,7 +13,7 @@
 
 import { asBuffer, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
 import type { SortRange } from "../crdt/clear-mark.js";
-import { type Row, type Storage, StorageDamage, type Write } from "../ports.js";
+import { type Read, type Row, type Storage, StorageDamage, type Write } from "../ports.js";
 import { ownRecord, SPACE, stateOfRecord } from "./rows.js";
 
 /** The storage keys of all journals; `to` is the first key behind them. */
@@ -131,6 +131,17 @@ export class Journal {
     const { storage, feed, durable } = this;
     if (position >= durable.position) return [];
     return storage.scan(journalKey(feed, position + 1), journalKey(feed, durable.position + 1), rowsMax);
+  }
+
+  /** The scan that `rowsAfter` makes, for reading ahead. */
+  readAfter(position: number, rowsMax: number): Read {
+    const { feed } = this;
+    return {
+      from: journalKey(feed, position + 1),
+      to: behindJournal(feed),
+      rowsMax,
+      bytesMax: Number.MAX_SAFE_INTEGER,
+    };
   }
 
   /**

@@ -7,9 +7,9 @@
  * may be skipped with them: a later walk reads them after the repair.
  */
 
-import { Writer } from "../../util/bytes.js";
+import { Writer, wordAt } from "../../util/bytes.js";
 import { type Row, type ScanOrder, type Storage, StorageDamage } from "../ports.js";
-import { ALL_ROWS, positionAfter, SPACE } from "./rows.js";
+import { ALL_ROWS, placementOfRow, positionAfter, SPACE, TOKEN_OFFSET } from "./rows.js";
 
 export interface Slice {
   readonly rows: readonly Row[];
@@ -68,6 +68,12 @@ export function readReverseSlice(
     return { rows, next: isAll(rows, rowsMax, size.bytesMax) ? undefined : rows.at(-1)?.key };
   }
   return undefined;
+}
+
+/** How far a walk over all placements has come at the position of a row or its agreement, from 0 to 1. */
+export function shareOfWalk(position: Uint8Array, placements: number): number {
+  if (position.length < TOKEN_OFFSET) return 0;
+  return Math.min(1, (placementOfRow(position) + wordAt(position, TOKEN_OFFSET) / 2 ** 32) / placements);
 }
 
 /** Whether a scan has ended before one of its limits. */

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js";
+import { JobRunner } from "../../../src/core/jobs/runner.js";
 import { treeFault } from "../../../src/core/replica/merkle/check.js";
 import {
   addRecord,
@@ -86,7 +87,8 @@ class Bench {
     const transport = { send: () => {}, onReceive: () => {}, release: () => {} };
     const random = new SimRandom(this.starts);
     this.turn = new Turn({ clock, storage: this.storage, meter: this.meter, log, transport, random, bootId: "1" });
-    this.merkle = new Merkle(this.turn.world, this.limits, this.owners);
+    const jobs = new JobRunner({ ...this.turn.world, limits: this.limits, isBusy: () => false });
+    this.merkle = new Merkle(this.turn.world, this.limits, this.owners, jobs);
     this.turn.run(() =>
       this.merkle.build(
         () => this.built.push("start"),

@@ -8,8 +8,9 @@
 
 import { compareBytes } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
-import type { Cancel, Row, World } from "../../ports.js";
-import { whenCached } from "../read-ahead.js";
+import { busy, done, type Job, type Step } from "../../jobs/job.js";
+import type { JobRun, JobRunner } from "../../jobs/runner.js";
+import type { Read, Row, World } from "../../ports.js";
 import { placementOfRow } from "../rows.js";
 import { readSlice, SCAN_COST_ROWS, type Slice, type SliceSize } from "../slice.js";
 import type { Leaves, Stretch } from "./leaves.js";
@@ -27,13 +28,14 @@ function overlap(a: Stretch, b: Stretch): boolean {
 }
 
 /**
- * Computes leaves from the stored rows, one stretch at a time and a slice per turn.
+ * Computes leaves from the stored rows, one stretch at a time and a slice per step.
  *
  * After an unclean stop these are all leaves of the partitions without a stored record (tree.ts); later, the leaf of a
  * row that could not be read and was replaced. Meanwhile a write behind the cursor changes the sums at once, and one
  * ahead of it is counted when the cursor gets there.
  */
-export class TreeRebuild {
+export class TreeRebuild implements Job {
+  readonly name = "merkle-rebuild";
   /** Called for each slice that is read, with the position where it begins. */
   onRead: OnRead | undefined;
   private readonly queue: Stretch[] = [];
@@ -43,17 +45,27 @@ export class TreeRebuild {
    * readable row to the next. No two overlap.
    */
   private unreadable: Stretch[] = [];
-  private cancel: Cancel | undefined;
+  private readonly job: JobRun;
+  /** The leaves of the stretches that the present pass has finished. */
+  private finishedLeaves = 0;
   /** The callback of `run`, until it has been called. */
   private onIdle: (() => void) | undefined;
 
   constructor(
     private readonly world: World,
     private readonly limits: Limits,
+    jobs: JobRunner,
     private readonly leaves: Leaves,
     /** Called for leaves that are computed again, because their stored records may be wrong. */
     private readonly onAgain: (stretch: Stretch) => void,
-  ) {}
+  ) {
+    this.job = jobs.add(this);
+  }
+
+  /** Until the trees are built, the node neither repairs nor is repaired. */
+  get priority(): Job["priority"] {
+    return this.onIdle === undefined ? "steady" : "urgent";
+  }
 
   get isIdle(): boolean {
     return this.queue.length === 0 && this.present === undefined;
@@ -62,12 +74,11 @@ export class TreeRebuild {
   /** Computes the leaves that were added, in this turn and later ones. `onIdle` is called once. */
   run(onIdle: () => void): void {
     this.onIdle = onIdle;
-    this.cancel?.();
-    this.turn();
+    this.job.startWith((step) => this.step(step));
   }
 
   stop(): void {
-    this.cancel?.();
+    this.job.stop();
   }
 
   add(stretch: Stretch): void {
@@ -91,7 +102,7 @@ export class TreeRebuild {
       ({ placement, first, end }) => placement === stretch.placement && first <= stretch.first && stretch.end <= end,
     );
     if (!isQueued) this.add(stretch);
-    this.cancel ??= this.world.clock.after(0, () => this.turn());
+    this.job.wake();
   }
 
   /** Computes all leaves with unreadable rows again: the disk may be able to read them now. */
@@ -136,33 +147,39 @@ export class TreeRebuild {
     return compareBytes(row, present.cursor) >= 0 && compareBytes(row, present.to) < 0;
   }
 
-  private turn(): void {
-    this.cancel = undefined;
+  shareDone(): number {
+    const { present, queue, leaves, finishedLeaves } = this;
+    const open = present === undefined ? queue : [present, ...queue];
+    const total = open.reduce((sum, { first, end }) => sum + end - first, finishedLeaves);
+    const passed = present === undefined ? 0 : leaves.leafOfRow(present.cursor) - present.first;
+    return (finishedLeaves + passed) / Math.max(1, total);
+  }
+
+  nextReads(): Read[] {
+    const { present } = this;
+    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.limits;
+    return present === undefined ? [] : [{ from: present.cursor, to: present.to, rowsMax, bytesMax }];
+  }
+
+  step(step: Step): void {
     // Bytes are limited too, because a few large rows could block clients for long.
     let { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.limits;
     while (rowsMax > 0 && bytesMax > 0 && !this.isIdle) {
-      const rows = this.step({ rowsMax, bytesMax });
+      const rows = this.addSlice({ rowsMax, bytesMax });
+      step.count(rows.length);
       rowsMax -= SCAN_COST_ROWS + rows.length;
       for (const { value } of rows) bytesMax -= value.length;
     }
-    if (!this.isIdle) this.cancel = this.nextTurn();
-    else {
-      const { onIdle } = this;
-      this.onIdle = undefined;
-      onIdle?.();
-    }
-  }
-
-  private nextTurn(): Cancel {
-    const { present, world, limits } = this;
-    const soon = () => world.clock.after(0, () => this.turn());
-    if (present === undefined) return soon();
-    const read = { from: present.cursor, to: present.to, rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
-    return whenCached(world.storage, read, soon);
+    if (!this.isIdle) return step.end(busy());
+    const { onIdle } = this;
+    this.onIdle = undefined;
+    this.finishedLeaves = 0;
+    step.end(done());
+    onIdle?.();
   }
 
   /** Reads one slice; returns its rows. */
-  private step(size: SliceSize): readonly Row[] {
+  private addSlice(size: SliceSize): readonly Row[] {
     this.present ??= this.begin(this.queue.shift() as Stretch);
     const { present } = this;
     const slice = readSlice(this.world.storage, present.cursor, present.to, size);
@@ -170,7 +187,10 @@ export class TreeRebuild {
     for (const { key, value } of slice.rows) this.leaves.change(key, undefined, value);
     if (slice.gapFrom !== undefined) this.noteGap(present, slice.gapFrom, slice.next);
     if (slice.next !== undefined) present.cursor = slice.next;
-    else this.present = undefined;
+    else {
+      this.finishedLeaves += present.end - present.first;
+      this.present = undefined;
+    }
     return slice.rows;
   }
 

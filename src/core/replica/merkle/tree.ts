@@ -12,6 +12,7 @@
 
 import { MalformedBytes, Reader, Writer } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
+import type { JobRunner } from "../../jobs/runner.js";
 import {
   type Cancel,
   type NodeId,
@@ -180,9 +181,10 @@ export class Merkle {
     private readonly world: World,
     private readonly limits: Limits,
     private readonly owners: Owners,
+    jobs: JobRunner,
   ) {
     this.leaves = new Leaves(owners, leavesPerPartition(owners, limits));
-    this.treeRebuild = new TreeRebuild(world, limits, this.leaves, (stretch) => this.invalidate(stretch));
+    this.treeRebuild = new TreeRebuild(world, limits, jobs, this.leaves, (stretch) => this.invalidate(stretch));
     const isKnown = (stretch: Stretch) => this.wasBuilt && this.treeRebuild.isKnown(stretch, EVERY_PARTITION);
     this.segments = new Segments(world, limits, this.leaves, isKnown);
     this.watch(this.segments);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { restMs, Throttle } from "../../../src/core/repair/throttle.js";
+import { restMs, Throttle } from "../../../src/core/jobs/throttle.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
 const LIMITS = { upkeepIdlePercent: 50, upkeepBusyPercent: 20, upkeepLagMs: 10, upkeepRestMsMax: 250 };

@@ -1,0 +1,116 @@
+/**
+ * The throttle: background work gives way to clients.
+ *
+ * Jobs (runner.ts), sync and hint delivery request each of their turns here. Together they get a limited share of the
+ * event loop's time: a rest follows each turn. The share is smaller while clients' requests are running. A rest has an
+ * upper bound, and a turn serves both queues, so no work starves.
+ */
+import type { Limits } from "../config/limits.js";
+import type { Cancel, Clock } from "../ports.js";
+
+/**
+ * - `yielding` work can wait. One step runs in a turn, in the order of the requests. It rests longer when the event loop
+ *   lags, which shows in timers that come late.
+ * - `steady` work cleans up after clients, so there is most of it just when the event loop lags. It keeps to the share,
+ *   but ignores the lag. All of its waiting steps run in the next turn.
+ * - `urgent` work keeps the node from being ready. It does not rest, and only lets waiting inputs go first.
+ */
+export type Priority = "yielding" | "steady" | "urgent";
+
+/** The load, from which the next rest follows. */
+export interface Load {
+  /** The duration of the last turn. */
+  readonly workedMs: number;
+  /** How late timers come. */
+  readonly lagMs: number;
+  /** Clients' requests are running here. */
+  readonly isBusy: boolean;
+}
+
+type ThrottleLimits = Pick<Limits, "upkeepIdlePercent" | "upkeepBusyPercent" | "upkeepLagMs" | "upkeepRestMsMax">;
+
+/** How long background work rests after a turn. */
+export function restMs({ workedMs, lagMs, isBusy }: Load, limits: ThrottleLimits): number {
+  const percent = isBusy ? limits.upkeepBusyPercent : limits.upkeepIdlePercent;
+  const share = (percent / 100) * Math.min(1, limits.upkeepLagMs / Math.max(lagMs, 1e-3));
+  const lateMs = lagMs > limits.upkeepLagMs ? lagMs : 0;
+  return Math.min(limits.upkeepRestMsMax, Math.max(lateMs, workedMs * (1 / share - 1)));
+}
+
+export interface ThrottleParts {
+  readonly clock: Pick<Clock, "nowMs" | "after">;
+  readonly limits: ThrottleLimits;
+  /** Whether clients' requests are running here. */
+  readonly isBusy: () => boolean;
+}
+
+/** The measured lag falls by this factor with each turn: one punctual timer does not mean that the lag is over. */
+const LAG_KEPT = 0.8;
+
+interface Waiting {
+  readonly step: () => void;
+}
+
+export class Throttle {
+  private readonly waiting = { yielding: new Set<Waiting>(), steady: new Set<Waiting>() };
+  /** When the rest ends for each queue. That of yielding work never ends first. */
+  private readonly restUntilMs = { yielding: Number.NEGATIVE_INFINITY, steady: Number.NEGATIVE_INFINITY };
+  private timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
+  private lagMs = 0;
+  private isWorking = false;
+
+  constructor(private readonly parts: ThrottleParts) {}
+
+  /** Runs `step` in a later turn, when background work may have one. */
+  soon(step: () => void, priority: Priority = "yielding"): Cancel {
+    if (priority === "urgent") return this.parts.clock.after(0, step);
+    const entry = { step };
+    this.waiting[priority].add(entry);
+    this.arm();
+    return () => void this.waiting[priority].delete(entry);
+  }
+
+  /** Drops all waiting steps. */
+  stop(): void {
+    this.timer?.cancel();
+    this.waiting.yielding.clear();
+    this.waiting.steady.clear();
+  }
+
+  private arm(): void {
+    const { clock } = this.parts;
+    const queue = this.waiting.steady.size > 0 ? "steady" : "yielding";
+    if (this.isWorking || this.waiting[queue].size === 0) return;
+    const nowMs = clock.nowMs();
+    const dueMs = Math.max(nowMs, this.restUntilMs[queue]);
+    if (this.timer !== undefined && this.timer.dueMs <= dueMs) return;
+    this.timer?.cancel();
+    this.timer = { dueMs, cancel: clock.after(dueMs - nowMs, () => this.onTimer(dueMs)) };
+  }
+
+  private onTimer(dueMs: number): void {
+    const { clock, limits, isBusy } = this.parts;
+    const { waiting, restUntilMs } = this;
+    const startedMs = clock.nowMs();
+    const restEndMs = (lagMs: number) => {
+      const nowMs = clock.nowMs();
+      return nowMs + restMs({ workedMs: nowMs - startedMs, lagMs, isBusy: isBusy() }, limits);
+    };
+    this.timer = undefined;
+    this.lagMs = Math.max(startedMs - dueMs, this.lagMs * LAG_KEPT);
+    this.isWorking = true;
+    // A step that is requested during this turn belongs to the next one.
+    const steady = [...waiting.steady];
+    const [yielding] = waiting.yielding;
+    if (yielding !== undefined && Math.max(startedMs, dueMs) >= restUntilMs.yielding) {
+      waiting.yielding.delete(yielding);
+      yielding.step();
+      restUntilMs.yielding = restEndMs(this.lagMs);
+    }
+    for (const entry of steady) if (waiting.steady.delete(entry)) entry.step();
+    this.isWorking = false;
+    restUntilMs.steady = restEndMs(0);
+    restUntilMs.yielding = Math.max(restUntilMs.yielding, restUntilMs.steady);
+    this.arm();
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * The job that ends a hand-over (hand-over.ts): it deletes the rows of partitions, and then their records of agreements.
+ */
+
+import { each } from "../../util/each.js";
+import { busy, done, idle, type Job, type Outcome, type Step } from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import { type Read, type Row, type Storage, StorageDamage } from "../ports.js";
+import { agreementKeysFrom } from "../repair/agreement-upkeep.js";
+import type { SyncParts } from "../repair/blocks.js";
+import { agreementKeyOf } from "../replica/acceptor.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import { countOf } from "../replica/merkle/leaves.js";
+import { isSoundRecord, partitionBounds } from "../replica/rows.js";
+import { readSlice, type SliceSize } from "../replica/slice.js";
+import type { PartitionSet } from "../ring/ring.js";
+
+export interface DropParts extends SyncParts {
+  readonly hybridClock: Pick<HybridClock, "advance">;
+}
+
+export type Partition = PartitionSet["all"][number];
+
+interface Order {
+  readonly partitions: readonly Partition[];
+  /** Whether the node may own the partitions again, so that nothing more must be deleted. */
+  isOver(): boolean;
+  onDropped(partition: Partition): void;
+  /** Called after the last partition, or earlier if the order is over or a commit has failed. */
+  onEnd(): void;
+}
+
+/** The partition that is being deleted. */
+interface Present {
+  readonly order: Order;
+  /** Its index in the order. */
+  readonly index: number;
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+  /** Where its rows go on, or undefined if only records of agreements are left. */
+  cursor: Uint8Array | undefined;
+}
+
+export class PartitionDrop implements Job {
+  readonly name = "hand-over";
+  readonly priority = "yielding";
+  private readonly job: JobRun;
+  private present: Present | undefined;
+
+  constructor(private readonly parts: DropParts) {
+    this.job = parts.jobs.add(this);
+  }
+
+  /** The order before this one must have ended. */
+  begin(order: Order): void {
+    this.job.startWith((step) => step.end(this.release(order, 0)));
+  }
+
+  shareDone(): number {
+    return this.present === undefined ? 0 : this.present.index / this.present.order.partitions.length;
+  }
+
+  nextReads(): Read[] {
+    const { from, to, cursor } = this.present as Present;
+    const range = cursor === undefined ? { from: agreementKeyOf(from), to: agreementKeyOf(to) } : { from: cursor, to };
+    return [{ ...range, ...this.sliceSize }];
+  }
+
+  step(step: Step): void {
+    const present = this.present as Present;
+    const { order, cursor, to } = present;
+    if (order.isOver()) return step.end(this.end(order, idle()));
+    if (cursor === undefined) return this.dropRecords(step, present);
+    const { rows, next } = readSlice(this.parts.storage, cursor, to, this.sliceSize);
+    step.count(rows.length);
+    const dropRow = (row: Row, onDone: (isDeleted: boolean) => void) => this.dropRow(row, onDone);
+    each(rows, dropRow, (deleted) => {
+      present.cursor = next;
+      if (deleted.includes(false) || order.isOver()) step.end(this.end(order, idle()));
+      else if (next === undefined) this.dropRecords(step, present);
+      else step.end(busy());
+    });
+  }
+
+  private get sliceSize(): SliceSize {
+    return { rowsMax: this.parts.limits.scanRowsMax, bytesMax: this.parts.limits.scanBytesMax };
+  }
+
+  /** Gives up the readiness of the order's next partition, which the next steps delete. */
+  private release(order: Order, index: number): Outcome {
+    const { ring, readiness, hybridClock } = this.parts;
+    const next = order.partitions[index];
+    if (next === undefined) return this.end(order, index > 0 ? done() : idle());
+    if (order.isOver()) return this.end(order, idle());
+    const [placement, partition] = next;
+    readiness.release(placement, partition);
+    // Peers then recognize a disk that is set back to the time when it had these rows.
+    hybridClock.advance();
+    const { from, to } = partitionBounds(placement, ring.partitions, partition);
+    this.present = { order, index, from, to, cursor: from };
+    return busy();
+  }
+
+  private dropRow({ key, value }: Row, onDone: (isDeleted: boolean) => void): void {
+    const { storage, merkle } = this.parts;
+    const record = latestOr(storage, key, value);
+    const onCommitted = (error: unknown) => onDone(error === undefined);
+    // The digest in a damaged record may not be the one that the tree has.
+    if (record === undefined || isSoundRecord(key, record)) merkle.commit(key, record, undefined, onCommitted);
+    else merkle.replace(key, undefined, onCommitted);
+  }
+
+  private dropRecords(step: Step, { order, index, from, to }: Present): void {
+    const { rowsMax, bytesMax } = this.sliceSize;
+    const keys = agreementKeysFrom(this.parts.storage, agreementKeyOf(from), rowsMax, bytesMax, agreementKeyOf(to));
+    const deletes = keys.map((key) => ({ key, value: undefined }));
+    step.count(deletes.length);
+    if (deletes.length > 0) return step.commit(deletes, busy, () => this.end(order, idle()));
+    const partition = order.partitions[index] as Partition;
+    order.onDropped(partition);
+    this.checkTree(partition);
+    step.end(this.release(order, index + 1));
+  }
+
+  /** A damaged row leaves its true digest behind in the tree. */
+  private checkTree([placement, partition]: Partition): void {
+    const { merkle } = this.parts;
+    const root = merkle.leaves.root(placement, partition);
+    if (countOf(root) > 0 || root.every((word) => word === 0)) return;
+    const { perPartition } = merkle.leaves;
+    merkle.recheck({ placement, first: partition * perPartition, end: (partition + 1) * perPartition });
+  }
+
+  private end(order: Order, outcome: Outcome): Outcome {
+    this.present = undefined;
+    order.onEnd();
+    return outcome;
+  }
+}
+
+/**
+ * The latest record of a row, or else the durable one. A newcomer takes writes meanwhile, so a newer record may be
+ * pending.
+ */
+function latestOr(storage: Storage, row: Uint8Array, durable: Uint8Array): Uint8Array | undefined {
+  try {
+    return storage.latest(row);
+  } catch (error) {
+    if (!(error instanceof StorageDamage)) throw error;
+    return durable;
+  }
+}
