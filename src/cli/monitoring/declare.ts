@@ -38,6 +38,14 @@ function addHealthCommands(program: Command, onExit: OnExit): void {
     .addOption(NODE())
     .addOption(JSON_OUT())
     .action(async (options) => onExit(await (await import("./status.js")).status(options)));
+  declare(program, "jobs", "show the background jobs of each node: their progress, and their last complete pass", [
+    "murmur jobs",
+    "murmur jobs --node http://127.0.0.1:8103 --json",
+  ])
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit(await (await import("./jobs.js")).jobs(options)));
 }
 
 function addTrafficCommands(program: Command, onExit: OnExit): void {

@@ -19,6 +19,7 @@ import type {
   TransactOutcome,
   TransactRequest,
 } from "../coordinator/transaction-api.js";
+import type { JobStatus } from "../jobs/job.js";
 import type { MemberChange } from "../membership/peers.js";
 import type { RedisPeersApi } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
@@ -73,6 +74,7 @@ export interface NodeApi {
   find(request: FindRequest, done: (outcome: FindOutcome) => void): void;
   /** How far this node has come with each index. */
   indexStatus(): readonly IndexStatus[];
+  jobs(): readonly JobStatus[];
   /** Reads one page of a bucket's feed. After a call of the returned function the request waits for changes no longer. */
   changes(request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void;
   /**

@@ -32,6 +32,7 @@ import type {
   TransactRequest,
 } from "../coordinator/transaction-api.js";
 import { write } from "../coordinator/write.js";
+import type { JobStatus } from "../jobs/job.js";
 import type { MemberStatus } from "../membership/member-table.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
@@ -327,6 +328,10 @@ export class Node implements NodeApi {
   /** Checks all stored rows and syncs with all peers now. Returns false if a repair is running already. */
   repair(order: RepairOrder): boolean {
     return this.turn.run(() => this.parts.background.repair.begin(order));
+  }
+
+  jobs(): readonly JobStatus[] {
+    return this.parts.background.jobs.status();
   }
 
   repairStatus(): RepairStatus {

@@ -4,6 +4,8 @@
  * The rest of the code counts by name only. The texts here appear in the scrapes (`# HELP`) and on the page
  * docs/metrics.md, which is made from this file.
  */
+import { JOB_NAMES } from "../../core/jobs/job.js";
+
 export type Kind = "counter" | "gauge" | "histogram";
 
 export interface Metric {
@@ -306,6 +308,28 @@ const FEEDS: Metrics = {
   ),
 };
 
+/** The label is not called `job`, because Prometheus sets that one itself. */
+const JOB = { name: "the job, as in `murmur jobs`" };
+
+const JOBS: Metrics = {
+  murmur_job_passes_total: counter("Complete passes of a background job.", { name: JOB_NAMES.join(", ") }),
+  murmur_job_records_total: counter("Records that a job has read or deleted.", JOB),
+  murmur_job_seconds_total: counter("The event loop's time that the steps of a job have taken.", JOB),
+  murmur_job_progress_ratio: gauge(
+    "The share of a job's pass that is done: 1 between passes, 0 if its end is unknown.",
+    JOB,
+  ),
+  murmur_job_blocked: gauge("1 if a job cannot go on, else 0.", JOB),
+  murmur_job_last_pass_age_seconds: gauge(
+    "The time since a job's last complete pass, or else since the node's start.",
+    JOB,
+  ),
+  murmur_job_last_pass_duration_seconds: gauge(
+    "How long a job's last complete pass took; 0 before the first one.",
+    JOB,
+  ),
+};
+
 const MEMBERS: Metrics = {
   murmur_peers_lost_total: counter("How often a peer stopped answering this node."),
   murmur_suspicions_total: counter("Suspicions of other members that this node began or confirmed."),
@@ -331,6 +355,7 @@ export const METRIC_GROUPS: Readonly<Record<string, Metrics>> = {
   Disk: DISK,
   Tombstones: TOMBSTONES,
   Feeds: FEEDS,
+  "Background jobs": JOBS,
   "Members, clocks and the network": MEMBERS,
 };
 

@@ -97,6 +97,7 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "get /health/ready": PUBLIC,
   "get /health/serving": PUBLIC,
   "get /metrics": METRICS,
+  "get /v1/jobs": METRICS,
   "get /v1/latency": METRICS,
   "get /v1/events": METRICS,
   "get /v1/hints": METRICS,

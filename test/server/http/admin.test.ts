@@ -32,6 +32,7 @@ test("the state of the cluster is answered as the store reports it", async () =>
   const table: [path: string, expected: object][] = [
     ["/v1/cluster", edge.store.cluster()],
     ["/v1/ring", edge.store.ring()],
+    ["/v1/jobs", { node: "n1", jobs: edge.store.jobs() }],
     ["/v1/latency", edge.store.latency()],
     ["/v1/top", edge.store.top()],
     ["/v1/conflicts", edge.store.conflicts(undefined, 100)],

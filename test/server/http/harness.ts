@@ -26,6 +26,7 @@ import type { ListOutcome, ListRequest } from "../../../src/core/coordinator/lis
 import type { RangeOutcome, RangeRequest } from "../../../src/core/coordinator/range.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
+import type { JobStatus } from "../../../src/core/jobs/job.js";
 import type { Condition, MemberListener, NodeApi, SharedTokens } from "../../../src/core/node/node-api.js";
 import type { Log } from "../../../src/core/ports.js";
 import type { IndexStatus } from "../../../src/core/repair/index-walk.js";
@@ -147,6 +148,12 @@ export class FakeStore implements NodeApi, ReportSource {
   find(request: FindRequest, done: (outcome: FindOutcome) => void): void {
     this.finds.push(request);
     this.later(() => done(this.findOutcome));
+  }
+
+  jobs(): readonly JobStatus[] {
+    const pass = { records: 5, durationMs: 10, progress: 0.25 };
+    const lastPass = { records: 20, durationMs: 4000, endedAgoMs: 60_000 };
+    return [{ name: "index-walk", subject: "b/i", state: "blocked", waitsUntil: "the disk has room", pass, lastPass }];
   }
 
   indexStatus(): readonly IndexStatus[] {

@@ -13,6 +13,7 @@ import { BACKUP_HOLD_ROUTES } from "./backup-hold.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
 import { FEED_ROUTES } from "./feeds.js";
 import { INDEX_ROUTES } from "./indexes.js";
+import { JOBS_ROUTE } from "./jobs.js";
 import { LAYOUT_ROUTES } from "./layout.js";
 import { OWNER_ROUTES } from "./owners.js";
 import { PUBSUB_ROUTES } from "./pubsub.js";
@@ -84,6 +85,7 @@ export const ROUTES: readonly Route[] = [
   ...CLUSTER_LOG_ROUTES,
   ...FEED_ROUTES,
   ...INDEX_ROUTES,
+  JOBS_ROUTE,
   route({
     method: "GET",
     path: "/v1/latency",

@@ -14,6 +14,7 @@ import { OnceAMinute } from "../../../util/once-a-minute.js";
 import type { Address } from "../address.js";
 import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted } from "../query.js";
+import { gaugeJobs } from "../reports/job-reports.js";
 import type { ReportSource } from "../reports/report-source.js";
 import type { ReadinessReport } from "../reports/reports.js";
 import type { Mergers } from "../sibling-answers.js";
@@ -188,7 +189,9 @@ export class Edge {
     this.meter.gauge("murmur_body_bytes_pending", this.bodyBytesPending);
     this.meter.gauge("murmur_rows", this.node.describe().rows);
     this.meter.gauge("murmur_rebuilding_partitions", this.node.describe().rebuilding);
-    this.meter.gauge("murmur_build_info", 1, { version: this.reports.cluster().version });
+    const { version, uptimeMs } = this.reports.cluster();
+    this.meter.gauge("murmur_build_info", 1, { version });
+    gaugeJobs(this.meter, this.node.jobs(), uptimeMs);
     this.meter.gauge("murmur_ready", this.readiness().ready ? 1 : 0);
   }
 

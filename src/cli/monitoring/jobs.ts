@@ -1,0 +1,63 @@
+/**
+ * `murmur jobs`: the background jobs of each node, with the pass that is under way and the last complete one.
+ */
+import type { JobsReport } from "../../server/http/reports/job-reports.js";
+import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import { askJson, type Cluster, type ClusterOptions, jsonOf, problemFailure } from "../connection/cluster.js";
+import { eachNode, exitCodeOfAll, reportOf, sayFailures } from "../connection/each-node.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { visible } from "../output/one-line.js";
+import { grouped, paint, print, printJson, span, table } from "../output/terminal.js";
+
+type Job = JobsReport["jobs"][number];
+
+const HEADINGS = ["node", "job", "state", "done", "records", "last pass", "took"];
+
+export async function jobs(options: ClusterOptions): Promise<ExitCode> {
+  const answers = await eachNode(options, 0, askJobs);
+  if (options.json) {
+    printJson(answers.map(reportOf));
+    return exitCodeOfAll(answers);
+  }
+  const all = answers.flatMap(({ status }) => status?.jobs.map((job) => ({ node: status.node, job })) ?? []);
+  const headings = HEADINGS.map((heading) => paint("bold", heading));
+  print(table([headings, ...all.map(({ node, job }) => [node, ...cellsOf(job)])], [3, 4], 1));
+  for (const { node, job } of all) {
+    if (job.waitsUntil !== undefined) print(`${node}: ${titleOf(job)} waits until ${visible(job.waitsUntil)}`);
+  }
+  sayFailures(answers);
+  return exitCodeOfAll(answers);
+}
+
+async function askJobs(node: Cluster): Promise<JobsReport> {
+  const answer = await node.ask({ method: "GET", path: "/v1/jobs" });
+  if (answer.status === 200) return jsonOf(answer) as JobsReport;
+  // An earlier release does not know the path, and says so only to an admin's token.
+  if (answer.status === 404 || answer.status === 403) {
+    const { version } = await askJson<ClusterStatus>(node, "/v1/cluster");
+    if (/^0\.[123]\./.test(version)) {
+      throw new CommandFailure(
+        EXIT.failure,
+        `version ${version} does not report its jobs: upgrade the node to see them`,
+      );
+    }
+  }
+  throw problemFailure(answer);
+}
+
+function titleOf({ name, subject }: Job): string {
+  return visible(subject === undefined ? name : `${name} ${subject}`);
+}
+
+function cellsOf(job: Job): string[] {
+  const { state, pass, lastPass } = job;
+  const records = (pass ?? lastPass)?.records;
+  return [
+    titleOf(job),
+    state === "blocked" ? paint("yellow", state) : state,
+    pass?.progress === undefined ? "-" : `${Math.floor(pass.progress * 100)} %`,
+    records === undefined ? "-" : grouped(records),
+    lastPass === undefined ? "-" : `${span(lastPass.endedAgoMs)} ago`,
+    lastPass === undefined ? "-" : span(lastPass.durationMs),
+  ];
+}
