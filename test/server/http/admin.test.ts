@@ -69,6 +69,14 @@ test("/health/ready says whether the node is ready, and why not", async () => {
   assert.equal((await edge.ask("GET", "/health/live")).status, 200);
 });
 
+test("a scrape has the progress and the last pass of each job", async () => {
+  const lines = (await edge.ask("GET", "/metrics")).body.toString().split("\n");
+  const gauges = { progress_ratio: 0.25, blocked: 1, last_pass_age_seconds: 60, last_pass_duration_seconds: 4 };
+  for (const [gauge, value] of Object.entries(gauges)) {
+    assert.ok(lines.includes(`murmur_job_${gauge}{name="index-walk"} ${value}`), gauge);
+  }
+});
+
 test("/health/serving fails while the node is not ready or is cut off, and /health/ready only for the first", async () => {
   const probes = async (waitsFor?: string, cutOffBy?: string) => {
     Object.assign(edge.store, { waitsFor, cutOffBy });

@@ -1,0 +1,84 @@
+/** The real jobs, on nodes whose event loops lag while clients keep writing. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { JOB_NAMES, type JobName } from "../../../src/core/jobs/job.js";
+import { topologiesOfChange } from "../../../src/sim/topologies.js";
+import { utf8 } from "../../../src/util/bytes.js";
+import { BUCKET, IndexedCluster, putOf } from "../indexed-cluster.js";
+
+const LAG_MS = 40;
+
+/** Makes the timers of n1 late, and keeps a request running there. */
+function overload(cluster: IndexedCluster): void {
+  const clock = cluster.nodeClock("n1");
+  const after = clock.after.bind(clock);
+  clock.after = (delayMs, fn) => after(delayMs + LAG_MS, fn);
+  const write = (n: number): void =>
+    cluster.member("n1").write({ ...putOf(`k${n % 50}`, { n }), level: "ALL" }, () => after(1, () => write(n + 1)));
+  write(0);
+}
+
+/** Waits until each of these jobs has completed a pass at n1 in which it had something to do. */
+function awaitPasses(cluster: IndexedCluster, names: readonly JobName[]): void {
+  const left = new Set(names);
+  for (let waitedMs = 0; waitedMs < 120_000 && left.size > 0; waitedMs += 100) {
+    cluster.run(100);
+    for (const { name, pass, lastPass } of cluster.member("n1").jobs()) {
+      const progress = pass?.progress ?? 0;
+      assert.ok(progress >= 0 && progress <= 1, `${name} is at ${progress}`);
+      if (lastPass !== undefined && lastPass.records > 0) left.delete(name);
+    }
+  }
+  assert.deepEqual([...left], []);
+}
+
+test("every job completes a pass on an overloaded node", () => {
+  const cluster = new IndexedCluster({
+    nodes: 4,
+    partitions: 8,
+    types: ["row of register"],
+    buckets: { [BUCKET]: {}, locks: { isAgreed: true } },
+    limits: { scanRowsMax: 32, feedBytesMax: 1024 },
+  });
+  cluster.alter({ kind: "feed-on", bucket: BUCKET });
+  cluster.fill(200).build(["n"], "dropped");
+  const keys = ["a", "b", "c", "d", "e"];
+  for (const key of keys) {
+    cluster.put(key, 1, { bucket: "locks" });
+    cluster.put(key, 1, { bucket: "row of register", sort: utf8("cell"), level: "ALL" });
+  }
+  cluster.crash("n1");
+  cluster.start("n1");
+  overload(cluster);
+  cluster.alter({ kind: "drop-index", bucket: BUCKET, name: "dropped" });
+  cluster.create();
+  for (const key of keys) {
+    const range = { bucket: "row of register", key: utf8(key), from: undefined, to: undefined };
+    assert.ok(cluster.clear("n2", { ...range, level: "QUORUM", deadlineMs: 5000 }).ok);
+  }
+  awaitPasses(
+    cluster,
+    JOB_NAMES.filter((name) => name !== "hand-over"),
+  );
+
+  for (const topology of topologiesOfChange(cluster.config, cluster.topology, { members: ["n2", "n3", "n4"] })) {
+    cluster.follow({ ...topology, leaving: topology.phase === "stable" ? cluster.ids : [] });
+    cluster.run(2000);
+    if (topology.phase === "copy")
+      cluster.runUntil(() => cluster.ids.every((id) => cluster.member(id).progress().unreadyNew === 0));
+  }
+  awaitPasses(cluster, ["hand-over"]);
+});
+
+test("the slow scrub, which begins anywhere, has made a pass only when it has read all rows", () => {
+  const cluster = new IndexedCluster({ limits: { scanRowsMax: 16, scrubIntervalMs: 30_000 } }).fill(200);
+  cluster.stop("n1", () => {});
+  cluster.runUntil(() => !cluster.runs("n1"));
+  cluster.start("n1");
+  awaitPasses(cluster, ["scrub"]);
+  const scrub = cluster
+    .member("n1")
+    .jobs()
+    .find(({ name }) => name === "scrub");
+  assert.ok((scrub?.lastPass?.records ?? 0) >= 200);
+});
