@@ -3,8 +3,8 @@
  * The votes and open entries lie in a space of their own, which backups leave out: a restored store must not vote.
  */
 
-import { MalformedBytes } from "../../util/bytes.js";
-import { type Storage, StorageDamage, type Write } from "../ports.js";
+import type { Storage, Write } from "../ports.js";
+import { isUnusable } from "../replica/damage.js";
 import { ownKey, SPACE } from "../replica/rows.js";
 import { decode, encode } from "./encoding.js";
 import type { PersistentState, VoterId } from "./raft-types.js";
@@ -61,7 +61,7 @@ function read<Value>(storage: Pick<Storage, "durable">, key: Uint8Array): Value 
     const bytes = storage.durable(key);
     return bytes === undefined ? undefined : decode<Value>(bytes);
   } catch (error) {
-    if (error instanceof StorageDamage || error instanceof MalformedBytes) return undefined;
+    if (isUnusable(error)) return undefined;
     throw error;
   }
 }

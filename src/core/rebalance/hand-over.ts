@@ -8,11 +8,12 @@
  */
 
 import { shuffled } from "../../util/seeded-random.js";
-import { type NodeId, type Storage, StorageDamage } from "../ports.js";
+import type { NodeId, Storage } from "../ports.js";
 import type { AntiEntropy } from "../repair/anti-entropy.js";
 import type { Move } from "../repair/exchange.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
 import { agreementKeyOf } from "../replica/acceptor.js";
+import { unlessDamaged } from "../replica/damage.js";
 import { partitionBounds } from "../replica/rows.js";
 import type { PartitionSet } from "../ring/ring.js";
 import type { DropParts, Partition, PartitionDrop } from "./partition-drop.js";
@@ -24,12 +25,10 @@ export interface HandOverParts extends DropParts {
 /** Whether a partition has rows or records of agreements. */
 export function isStored(storage: Storage, partitions: number, [placement, partition]: Partition): boolean {
   const { from, to } = partitionBounds(placement, partitions, partition);
-  try {
-    return storage.scan(from, to, 1).length > 0 || storage.scan(agreementKeyOf(from), agreementKeyOf(to), 1).length > 0;
-  } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
-    return true;
-  }
+  return unlessDamaged(
+    () => storage.scan(from, to, 1).length > 0 || storage.scan(agreementKeyOf(from), agreementKeyOf(to), 1).length > 0,
+    true,
+  );
 }
 
 /** The hand-over of one step. */

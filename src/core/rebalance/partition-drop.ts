@@ -5,10 +5,11 @@
 import { each } from "../../util/each.js";
 import { busy, done, idle, type Job, type Outcome, type Step } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
-import { type Read, type Row, type Storage, StorageDamage } from "../ports.js";
+import type { Read, Row } from "../ports.js";
 import { agreementKeysFrom } from "../repair/agreement-upkeep.js";
 import type { SyncParts } from "../repair/blocks.js";
 import { agreementKeyOf } from "../replica/acceptor.js";
+import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { countOf } from "../replica/merkle/leaves.js";
 import { isSoundRecord, partitionBounds } from "../replica/rows.js";
@@ -103,7 +104,8 @@ export class PartitionDrop implements Job {
 
   private dropRow({ key, value }: Row, onDone: (isDeleted: boolean) => void): void {
     const { storage, merkle } = this.parts;
-    const record = latestOr(storage, key, value);
+    // A newcomer takes writes meanwhile, so a newer record may be pending.
+    const record = unlessDamaged(() => storage.latest(key), value);
     const onCommitted = (error: unknown) => onDone(error === undefined);
     // The digest in a damaged record may not be the one that the tree has.
     if (record === undefined || isSoundRecord(key, record)) merkle.commit(key, record, undefined, onCommitted);
@@ -135,18 +137,5 @@ export class PartitionDrop implements Job {
     this.present = undefined;
     order.onEnd();
     return outcome;
-  }
-}
-
-/**
- * The latest record of a row, or else the durable one. A newcomer takes writes meanwhile, so a newer record may be
- * pending.
- */
-function latestOr(storage: Storage, row: Uint8Array, durable: Uint8Array): Uint8Array | undefined {
-  try {
-    return storage.latest(row);
-  } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
-    return durable;
   }
 }

@@ -20,10 +20,11 @@
  * any bucket was agreed stays ready: the first such bucket must not take all nodes of a restored cluster out of service.
  */
 
-import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
 import { type Acceptor, ALL_AGREEMENTS, rowOfAgreementKey } from "../replica/acceptor.js";
 import type { AcceptorStatus } from "../replica/acceptor-status.js";
+import { unlessUnusable } from "../replica/damage.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { placementsOf } from "../replica/merkle/leaves.js";
 import { ownsAt } from "../replica/readiness.js";
@@ -183,12 +184,7 @@ export class AgreementJoin {
   }
 
   private recordOf(row: Uint8Array): AgreementRecord | "damaged" | undefined {
-    try {
-      return this.parts.acceptor.recordOf(row);
-    } catch (error) {
-      if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
-      return "damaged";
-    }
+    return unlessUnusable(() => this.parts.acceptor.recordOf(row), "damaged");
   }
 
   /** Takes the next step without waiting for the next tick. */

@@ -7,8 +7,9 @@
 import { jitter } from "../../util/seeded-random.js";
 import { busy, done, idle, type Job, type Step } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
-import { type Read, type Storage, StorageDamage } from "../ports.js";
+import type { Read, Storage } from "../ports.js";
 import { type Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
+import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
 import { shareOfWalk } from "../replica/slice.js";
@@ -93,11 +94,6 @@ export function agreementKeysFrom(
   bytesMax: number,
   to: Uint8Array = ALL_AGREEMENTS.to,
 ): Uint8Array[] {
-  try {
-    return storage.scan(from, to, rowsMax, bytesMax).map(({ key }) => key);
-  } catch (error) {
-    // The scrub finds damage, and reports it.
-    if (!(error instanceof StorageDamage)) throw error;
-    return [];
-  }
+  // The scrub finds damage, and reports it.
+  return unlessDamaged(() => storage.scan(from, to, rowsMax, bytesMax).map(({ key }) => key), []);
 }

@@ -11,6 +11,7 @@ import type { Limits } from "../config/limits.js";
 import { busy, done, idle, type Job, type Step } from "../jobs/job.js";
 import type { JobRun, JobRunner } from "../jobs/runner.js";
 import { type NodeId, type Read, type Row, StorageDamage, type World } from "../ports.js";
+import { unlessDamaged } from "../replica/damage.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { FeedHorizon } from "../replica/horizon.js";
 import {
@@ -197,10 +198,5 @@ export class JournalUpkeep implements Job {
 }
 
 function entryUnlessDamaged(row: Row): JournalEntry | undefined {
-  try {
-    return entryIn(row);
-  } catch (error) {
-    if (error instanceof StorageDamage) return undefined;
-    throw error;
-  }
+  return unlessDamaged(() => entryIn(row), undefined);
 }

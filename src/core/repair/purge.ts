@@ -4,11 +4,12 @@
  * It needs no vote, because the mark answers for the cells that are gone (core/replica/marks.ts). The purge notes on disk are its
  * queue. Each step takes some of them in their order, and deletes a slice of cells for each.
  */
-import { equalBytes, MalformedBytes } from "../../util/bytes.js";
+import { equalBytes } from "../../util/bytes.js";
 import { type ClearMark, purgedCell } from "../crdt/clear-mark.js";
 import { blocked, busy, done, type Job, type Outcome, type Step, UNTIL_REPAIRED } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import { type Read, type Row, type Storage, StorageDamage } from "../ports.js";
+import { isUnusable } from "../replica/damage.js";
 import { type Marks, PURGE_NOTES, type PurgeNote, putPurgeNote } from "../replica/marks.js";
 import {
   bucketOfRow,
@@ -148,7 +149,7 @@ export class Purge implements Job {
       });
       return true;
     } catch (error) {
-      if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+      if (!isUnusable(error)) throw error;
       this.parts.onDamaged(row);
       return false;
     }

@@ -12,7 +12,8 @@ import { jitter } from "../../util/seeded-random.js";
 import type { Actor } from "../crdt/stamp.js";
 import { blocked, busy, done, type Job, type Step } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
-import { type NodeId, type Read, type Row, type Storage, StorageDamage } from "../ports.js";
+import type { NodeId, Read, Row, Storage } from "../ports.js";
+import { unlessDamaged } from "../replica/damage.js";
 import { entriesGoneAfterMs } from "../replica/entry-age.js";
 import { ALL_ROWS, partitionOfRow, partitionTokens, placementOfRow, rowBounds } from "../replica/rows.js";
 import { readSlice, type SliceSize, shareOfWalk } from "../replica/slice.js";
@@ -315,12 +316,7 @@ export class TombstoneCollection implements Job {
   }
 
   private collectableOf(row: Uint8Array, record: Uint8Array): Collectable | undefined {
-    try {
-      return this.parts.tombstones.collectable(row, record, this.firstRound.upToUs(row));
-    } catch (error) {
-      if (!(error instanceof StorageDamage)) throw error;
-      return undefined;
-    }
+    return unlessDamaged(() => this.parts.tombstones.collectable(row, record, this.firstRound.upToUs(row)), undefined);
   }
 
   private firstVote(unknown: readonly Candidate[], onDone: () => void): void {

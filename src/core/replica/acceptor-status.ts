@@ -7,7 +7,8 @@
 
 import { Reader, Writer } from "../../util/bytes.js";
 import type { Actor } from "../crdt/stamp.js";
-import { type Storage, StorageDamage, type World, type Write } from "../ports.js";
+import type { Storage, World, Write } from "../ports.js";
+import { unlessDamaged } from "./damage.js";
 import { ownKey, ownRecord, readOwnRecord } from "./rows.js";
 
 const RECORD_KEY = ownKey("agreement-member");
@@ -57,12 +58,7 @@ export class AcceptorStatus {
 
 /** Whether there is a record, which may be damaged: then this store may have forgotten promises, and is not admitted. */
 function isNoted(storage: Storage): boolean {
-  try {
-    return storage.durable(RECORD_KEY) !== undefined;
-  } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
-    return true;
-  }
+  return unlessDamaged(() => storage.durable(RECORD_KEY) !== undefined, true);
 }
 
 function recordOf(actor: Actor): Write {

@@ -35,6 +35,7 @@ import type {
   PreparedRow,
   Proposal,
 } from "../rpc/agreement-messages.js";
+import { isUnusable, unlessDamaged } from "./damage.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Replica } from "./replica.js";
@@ -156,7 +157,7 @@ export class Acceptor {
         return this.write(row, { promised: later(ours.promised, stampOf(accepted)), state, accepted, isCopy: true });
       } catch (error) {
         // A damaged record stays, and keeps this owner silent about the cell.
-        if (error instanceof StorageDamage || error instanceof MalformedBytes) return [];
+        if (isUnusable(error)) return [];
         throw error;
       }
     });
@@ -191,7 +192,7 @@ export class Acceptor {
       const decided = stampOf(inRow);
       return compareStamps(stampOf(accepted), decided) <= 0 ? "delete" : "settle";
     } catch (error) {
-      if (error instanceof StorageDamage || error instanceof MalformedBytes) return "keep";
+      if (isUnusable(error)) return "keep";
       throw error;
     }
   }
@@ -292,12 +293,7 @@ export class Acceptor {
    * forgotten more than that record.
    */
   private readOrNothing(row: Uint8Array): Agreement {
-    try {
-      return this.read(row, "latest");
-    } catch (error) {
-      if (error instanceof StorageDamage) return NO_AGREEMENT;
-      throw error;
-    }
+    return unlessDamaged(() => this.read(row, "latest"), NO_AGREEMENT);
   }
 
   /** The decided state, as if it were accepted. Throws StorageDamage. */

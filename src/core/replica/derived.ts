@@ -8,11 +8,12 @@
  * In an agreed bucket an acknowledged write may be in no row yet. So a change of an accepted state is shown too.
  */
 
-import { equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
+import { equalBytes, NO_BYTES } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
 import { abilitiesToRead } from "../crdt/agreed.js";
-import { type Ability, type Storage, StorageDamage, type StorageError, type Write } from "../ports.js";
+import type { Ability, Storage, StorageError, Write } from "../ports.js";
 import { ACCEPTED_OFFSET, acceptedStateIn, rowOfAgreementKey } from "./acceptor.js";
+import { isUnusable } from "./damage.js";
 import { bucketOfRow, SPACE, stateOfRecord } from "./rows.js";
 
 export interface Deriver {
@@ -68,7 +69,7 @@ export class RecordChange {
       const record = this.storage.latest(this.key);
       return record === undefined ? undefined : stateInRecord(this.key, record);
     } catch (error) {
-      if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+      if (!isUnusable(error)) throw error;
       this.isDamaged = true;
       return undefined;
     }

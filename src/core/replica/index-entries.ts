@@ -16,8 +16,9 @@ import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { siblings } from "../crdt/siblings.js";
 import { waitingContentOf } from "../crdt/slot.js";
-import { type Row, StorageDamage, type World, type Write } from "../ports.js";
+import type { Row, World, Write } from "../ports.js";
 import { agreementKeyOf } from "./acceptor.js";
+import { unlessDamaged } from "./damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "./derived.js";
 import { bucketOfRow, encodeRecord, isRow, isSoundRecord, SPACE, stateOfRecord } from "./rows.js";
 import { jsonOfContent, type NoTerm, termLength, termOf } from "./terms.js";
@@ -141,12 +142,7 @@ export class IndexEntries implements Deriver {
 
   /** The values in the other record of an agreed cell, or undefined if it cannot be read. */
   private valuesBeside({ row, isAccepted }: RecordChange): readonly Value[] | undefined {
-    try {
-      return this.latestValues(isAccepted ? row : agreementKeyOf(row));
-    } catch (error) {
-      if (!(error instanceof StorageDamage)) throw error;
-      return undefined;
-    }
+    return unlessDamaged(() => this.latestValues(isAccepted ? row : agreementKeyOf(row)), undefined);
   }
 
   /** Throws StorageDamage. An acceptor's record with a wrong checksum counts as empty, since nothing ever repairs it. */

@@ -14,6 +14,7 @@
 import { asBuffer, MalformedBytes, Reader, Writer } from "../../util/bytes.js";
 import type { SortRange } from "../crdt/clear-mark.js";
 import { type Read, type Row, type Storage, StorageDamage, type Write } from "../ports.js";
+import { unlessDamaged } from "./damage.js";
 import { ownRecord, SPACE, stateOfRecord } from "./rows.js";
 
 /** The storage keys of all journals; `to` is the first key behind them. */
@@ -90,12 +91,7 @@ export class Journal {
 
   /** Whether the disk says that this journal was begun. */
   get isBegun(): boolean {
-    try {
-      return this.storage.durable(journalKey(this.feed, 0)) !== undefined;
-    } catch (error) {
-      if (error instanceof StorageDamage) return false;
-      throw error;
-    }
+    return unlessDamaged(() => this.storage.durable(journalKey(this.feed, 0)) !== undefined, false);
   }
 
   /** The write that begins the journal. If some entries are left from an earlier time, their readers are cut off. */
@@ -150,12 +146,7 @@ export class Journal {
    */
   private hasFailed(): boolean {
     if (this.latest === this.durable) return false;
-    try {
-      return this.storage.latest(journalKey(this.feed, this.latest.position)) === undefined;
-    } catch (error) {
-      if (error instanceof StorageDamage) return false;
-      throw error;
-    }
+    return unlessDamaged(() => this.storage.latest(journalKey(this.feed, this.latest.position)) === undefined, false);
   }
 
   /** If the last entry is damaged, the journal goes on from a position that no reader has, so that all of them notice. */

@@ -12,9 +12,10 @@
  *
  * The range that is left to purge is stored before the mark, in a *purge note*, so that the work goes on after a restart.
  */
-import { compareBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { compareBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { BEHIND_ALL_SORTS, ClearMark, containsRange, type SortRange } from "../crdt/clear-mark.js";
 import { type Storage, StorageDamage, type Write } from "../ports.js";
+import { isUnusable } from "./damage.js";
 import type { RequiredAbilities } from "./required-abilities.js";
 import { ownKey, ownRecord, positionAfter, rowWithSort, sortOfRow, stateOfRecord } from "./rows.js";
 
@@ -81,7 +82,7 @@ export class Marks {
       const record = this.parts.storage[view](markRow);
       return record === undefined ? undefined : ClearMark.decode(stateOfRecord(markRow, record));
     } catch (error) {
-      if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+      if (!isUnusable(error)) throw error;
       this.parts.onDamaged(markRow);
       return "damaged";
     }

@@ -28,6 +28,7 @@ import {
 } from "../rpc/messages.js";
 import type { CellStamps } from "./cell-stamps.js";
 import type { CollectedRows } from "./collected-rows.js";
+import { isUnusable } from "./damage.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Marks } from "./marks.js";
@@ -397,7 +398,7 @@ export class Replica {
 
   /** Reports damage. An unreadable row is an error, never "absent". */
   private reportDamage(row: Uint8Array, error: unknown): void {
-    if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+    if (!isUnusable(error)) throw error;
     this.listener.onDamaged(row);
     this.parts.world.meter.count("murmur_damaged_rows_total");
   }

@@ -7,7 +7,8 @@
  * so a cluster that uses none of these features can go back to an earlier release.
  */
 import { utf8 } from "../../util/bytes.js";
-import { ABILITIES, type Ability, type Storage, StorageDamage, type Write } from "../ports.js";
+import { ABILITIES, type Ability, type Storage, type Write } from "../ports.js";
+import { unlessDamaged } from "./damage.js";
 import { ownKey, ownRecord } from "./rows.js";
 
 /** The storage format of a store that requires any ability. */
@@ -59,10 +60,5 @@ function keyOf(ability: Ability): Uint8Array {
 
 /** Only the key of a note matters, so its checksum is not verified. An unreadable note is written again when it is needed. */
 function hasNote(storage: Pick<Storage, "durable">, ability: Ability): boolean {
-  try {
-    return storage.durable(keyOf(ability)) !== undefined;
-  } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
-    return false;
-  }
+  return unlessDamaged(() => storage.durable(keyOf(ability)) !== undefined, false);
 }

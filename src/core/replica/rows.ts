@@ -20,6 +20,7 @@ import { assert } from "../../util/assert.js";
 import { asBuffer, compareBytes, equalBytes, isTextAt, NO_BYTES, newBytes, Writer, wordAt } from "../../util/bytes.js";
 import { DIGEST_BYTES, hashPairInto } from "../../util/hash.js";
 import { type Storage, StorageDamage, type Write } from "../ports.js";
+import { unlessDamaged } from "./damage.js";
 
 /**
  * The first byte of every storage key: the node's own records, its rows, hints for other nodes, hash trees, what it
@@ -206,12 +207,7 @@ export function isSoundRecord(row: Uint8Array, record: Uint8Array): boolean {
 
 /** Whether any row is stored, readable or not. */
 export function holdsRows(storage: Storage): boolean {
-  try {
-    return storage.scan(ALL_ROWS.from, ALL_ROWS.to, 1).length > 0;
-  } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
-    return true;
-  }
+  return unlessDamaged(() => storage.scan(ALL_ROWS.from, ALL_ROWS.to, 1).length > 0, true);
 }
 
 /** The storage key of one of the node's own records. */

@@ -3,7 +3,7 @@
  * of their sort keys. Both return pages of durable rows only, like everything that leaves a node.
  */
 
-import { bytesToMapKey, compareBytes, copyOf, equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes, copyOf, equalBytes, NO_BYTES } from "../../util/bytes.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
 import { isDue } from "../crdt/agreed-expiry.js";
 import type { ClearMark } from "../crdt/clear-mark.js";
@@ -11,6 +11,7 @@ import { type Cell, encodeCells } from "../crdt/row.js";
 import { type Row, StorageDamage } from "../ports.js";
 import type { Range, RangePage, RangeReply, Scan, ScannedKey, ScanPage, Span } from "../rpc/messages.js";
 import { agreementKeyOf, rowOfAgreementKey } from "./acceptor.js";
+import { isUnusable } from "./damage.js";
 import { markRowOf, type StoredMark } from "./marks.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaParts } from "./replica.js";
@@ -177,7 +178,7 @@ export class KeyScanner {
         lattice.isAbsent(state, hybridClock.nowMs()) || mark?.covers(sortOfRow(row), lattice.lastStamp(state)) === true;
       return isAbsent ? undefined : { row, digest: copyOf(digestOfRecord(record)) };
     } catch (error) {
-      if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+      if (!isUnusable(error)) throw error;
       this.onDamaged(row);
       return { row, digest: undefined };
     }

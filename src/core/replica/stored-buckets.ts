@@ -6,9 +6,10 @@
  * a bucket, and at a start a cluster file that differs is refused (server/data-directory.ts).
  */
 
-import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
+import { Reader, Writer } from "../../util/bytes.js";
 import { type AnyLattice, ROW } from "../crdt/registry.js";
-import { type Row, type Storage, StorageDamage } from "../ports.js";
+import type { Row, Storage } from "../ports.js";
+import { isUnusable, unlessDamaged } from "./damage.js";
 import { bucketOfRow, ownKey, ownRecord, placementOfRow, sortOfRow, stateOfRecord } from "./rows.js";
 
 export interface StoredBucket {
@@ -58,12 +59,7 @@ export class StoredBuckets {
 
 /** The stored buckets that can be read. */
 export function storedBuckets(storage: Pick<Storage, "scan">): StoredBucket[] {
-  try {
-    return storage.scan(PREFIX, END, NOTED_MAX).flatMap(bucketIn);
-  } catch (error) {
-    if (!(error instanceof StorageDamage)) throw error;
-    return [];
-  }
+  return unlessDamaged(() => storage.scan(PREFIX, END, NOTED_MAX).flatMap(bucketIn), []);
 }
 
 function bucketIn({ key, value }: Row): StoredBucket[] {
@@ -72,7 +68,7 @@ function bucketIn({ key, value }: Row): StoredBucket[] {
     if (reader.u8() !== RECORD_FORMAT) return [];
     return [{ bucket: reader.text(), type: reader.text(), placement: reader.u8() }];
   } catch (error) {
-    if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
+    if (!isUnusable(error)) throw error;
     return [];
   }
 }

@@ -40,6 +40,7 @@ import { StorageDamage } from "../ports.js";
 import type { Topology } from "../ring/topology.js";
 import type { Collectable, TombstoneReply } from "../rpc/messages.js";
 import type { Acceptor } from "./acceptor.js";
+import { isUnusable } from "./damage.js";
 import type { FeedHorizon } from "./horizon.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaParts } from "./replica.js";
@@ -202,7 +203,7 @@ export class Tombstones {
       const latest = world.storage.latest(row);
       return matches(world.storage.durable(row)) && matches(latest) ? latest : undefined;
     } catch (error) {
-      if (error instanceof StorageDamage || error instanceof MalformedBytes) return undefined;
+      if (isUnusable(error)) return undefined;
       throw error;
     }
   }

@@ -3,10 +3,10 @@
  * would otherwise report keys that were only checked, and the new keys of a refused transaction as deleted.
  */
 
-import { MalformedBytes } from "../../util/bytes.js";
 import { abilitiesToRead, agreed, NO_VERSION } from "../crdt/agreed.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
-import { type Storage, StorageDamage } from "../ports.js";
+import type { Storage } from "../ports.js";
+import { isUnusable } from "./damage.js";
 import type { RecordChange } from "./derived.js";
 import { stateOfRecord } from "./rows.js";
 
@@ -18,7 +18,7 @@ export function isOnlyTransactionStep(storage: Pick<Storage, "latest">, change: 
     const record = storage.latest(row);
     return compareStamps(versionIn(after), versionIn(record && stateOfRecord(row, record))) === 0;
   } catch (error) {
-    if (error instanceof StorageDamage || error instanceof MalformedBytes) return false;
+    if (isUnusable(error)) return false;
     throw error;
   }
 }

@@ -3,10 +3,10 @@
  * have been acknowledged, so listings and ranges name these cells, and the coordinator reads them by consensus.
  */
 
-import { MalformedBytes } from "../../util/bytes.js";
-import { type Row, type Storage, StorageDamage } from "../ports.js";
+import type { Row, Storage } from "../ports.js";
 import type { Span } from "../rpc/messages.js";
 import { agreementKeyOf, isAheadOfRow, rowOfAgreementKey } from "./acceptor.js";
+import { unlessUnusable } from "./damage.js";
 import { readReverseSlice, readSlice, type SliceSize } from "./slice.js";
 
 export interface Unsettled {
@@ -29,11 +29,6 @@ export function unsettledIn(storage: Storage, span: Span, isReverse: boolean, si
 }
 
 export function isUnsettled(storage: Storage, agreement: Row): boolean {
-  try {
-    return isAheadOfRow(storage, agreement);
-  } catch (error) {
-    if (!(error instanceof StorageDamage) && !(error instanceof MalformedBytes)) throw error;
-    // The other owners can tell.
-    return true;
-  }
+  // The other owners can tell.
+  return unlessUnusable(() => isAheadOfRow(storage, agreement), true);
 }

@@ -10,7 +10,7 @@
  * are stored; the rest is computed again after a start (rebuild.ts).
  */
 
-import { MalformedBytes, Reader, Writer } from "../../../util/bytes.js";
+import { Reader, Writer } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
 import type { JobRunner } from "../../jobs/runner.js";
 import {
@@ -23,6 +23,7 @@ import {
   type Write,
 } from "../../ports.js";
 import type { TokenBlock } from "../../rpc/messages.js";
+import { isUnusable } from "../damage.js";
 import type { Owners } from "../readiness.js";
 import { ownRecord, partitionOfRow, placementOfRow, SPACE, stateOfRecord } from "../rows.js";
 import type { SliceSize } from "../slice.js";
@@ -117,7 +118,7 @@ function recordOf(key: Uint8Array, value: Uint8Array, shape: TreeShape): TreeRec
   try {
     return { placement, partition, leaves: leavesOf(new Reader(stateOfRecord(key, value)), shape) };
   } catch (error) {
-    if (!(error instanceof MalformedBytes) && !(error instanceof StorageDamage)) throw error;
+    if (!isUnusable(error)) throw error;
     return { placement, partition, leaves: undefined };
   }
 }
