@@ -61,10 +61,10 @@ export const DIRECTED_INDEX_MUTANTS: readonly LayoutMutant[] = [
     edits: [
       {
         file: WALK,
-        find: "start() {\n        this.save(this.progress);",
+        find: "start() {\n        this.job.startWith((step) => this.save(step, this.progress));",
         replace: `start() {
           if (!this.isBuilt) this.progress = { ...this.progress, position: Uint8Array.of(1, 0) };
-          this.goOn();`,
+          this.job.start();`,
       },
     ],
     killedBy: [UPKEEP, "a write that is pending when the index is created"],
