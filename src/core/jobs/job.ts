@@ -50,11 +50,10 @@ export interface Step {
   /** Counts the records that the step has dealt with. */
   count(records: number): void;
   end(outcome: Outcome): void;
-  /**
-   * Commits the writes, and ends the step with the outcome of `onDurable`. If the commit fails, the job is blocked,
-   * unless `onFailed` says otherwise. Neither is called if the job was stopped or started again meanwhile.
-   */
-  commit(writes: readonly Write[], onDurable: () => Outcome, onFailed?: () => Outcome): void;
+  /** Commits the writes, and ends the step with the outcome of `onDurable`. If the commit fails, the job is blocked. */
+  commit(writes: readonly Write[], onDurable: () => Outcome): void;
+  /** Leaves a failure to the job. Neither kind of commit calls back if the job was stopped or started again meanwhile. */
+  tryCommit(writes: readonly Write[], onEnd: (isDurable: boolean) => Outcome): void;
 }
 
 export interface Outcome {

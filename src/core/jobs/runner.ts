@@ -179,13 +179,14 @@ export class JobRun {
       pass.records += records;
       if (records > 0) meter.count("murmur_job_records_total", labels, records);
     };
-    const commit: Step["commit"] = (writes, onDurable, onFailed) =>
+    const tryCommit: Step["tryCommit"] = (writes, onEnd) =>
       storage.commit(writes, (error) => {
-        if (!isCurrent()) return;
-        end(error === undefined ? onDurable() : (onFailed?.() ?? blocked(UNTIL_WRITABLE, limits.healRetryMs)));
+        if (isCurrent()) end(onEnd(error === undefined));
       });
+    const commit: Step["commit"] = (writes, onDurable) =>
+      tryCommit(writes, (isDurable) => (isDurable ? onDurable() : blocked(UNTIL_WRITABLE, limits.healRetryMs)));
     try {
-      work({ waitedMs, count, end, commit });
+      work({ waitedMs, count, end, commit, tryCommit });
     } catch (error) {
       // What is thrown after the end of the step comes from others, whom the job has called back.
       if (!(error instanceof StorageDamage) || !isCurrent()) throw error;

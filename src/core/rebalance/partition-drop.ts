@@ -117,7 +117,8 @@ export class PartitionDrop implements Job {
     const keys = agreementKeysFrom(this.parts.storage, agreementKeyOf(from), rowsMax, bytesMax, agreementKeyOf(to));
     const deletes = keys.map((key) => ({ key, value: undefined }));
     step.count(deletes.length);
-    if (deletes.length > 0) return step.commit(deletes, busy, () => this.end(order, idle()));
+    if (deletes.length > 0)
+      return step.tryCommit(deletes, (isDurable) => (isDurable ? busy() : this.end(order, idle())));
     const partition = order.partitions[index] as Partition;
     order.onDropped(partition);
     this.checkTree(partition);

@@ -237,7 +237,8 @@ export class IndexWalk implements Job {
    * is given after a slice: the number of its entries that were wrong or missing.
    */
   private save(step: Step, next: Progress, writes: readonly Write[] = [], wrong?: number): void {
-    const onDurable = (): Outcome => {
+    step.tryCommit([...writes, this.recordOf(next)], (isDurable) => {
+      if (!isDurable) return this.wait(UNTIL_WRITABLE);
       this.mustSave = false;
       const wasBuilt = this.isBuilt;
       if (wrong !== undefined) this.onWalked(wrong, next);
@@ -245,8 +246,7 @@ export class IndexWalk implements Job {
       if (next.isBuilt !== wasBuilt) this.onBuiltChanged();
       if (next.position !== undefined || !next.isBuilt) return busy();
       return wrong === undefined ? idle(this.pauseMs()) : done(this.pauseMs());
-    };
-    step.commit([...writes, this.recordOf(next)], onDurable, () => this.wait(UNTIL_WRITABLE));
+    });
   }
 
   private wait(until: string): Outcome {

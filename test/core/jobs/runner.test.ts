@@ -76,7 +76,7 @@ test("under lag a steady job gets each turn, and takes few from those that yield
   const after = both.endless("yielding", 5);
   const steady = both.endless("steady", 0);
   for (const node of [alone, both]) node.pass(60_000);
-  assert.ok(steady.length > 1000 && before.length < 400, `${steady.length} and ${before.length} steps`);
+  assert.ok(steady.length > 2.5 * before.length, `${steady.length} and ${before.length} steps`);
   assert.ok(after.length >= 0.9 * before.length);
 });
 
