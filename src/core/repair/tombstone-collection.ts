@@ -206,7 +206,7 @@ export class TombstoneCollection implements Job {
   }
 
   start(): void {
-    this.job.start();
+    this.job.startWith((step) => this.step(step));
   }
 
   shareDone(): number {
