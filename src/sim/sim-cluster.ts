@@ -3,6 +3,7 @@
  * on nothing but its seed.
  */
 
+import type { ClusterState } from "../core/cluster-log/state.js";
 import {
   type BucketConfig,
   type ClusterConfig,
@@ -66,6 +67,8 @@ export interface SimClusterOptions {
   readonly peerSettings?: (node: NodeId) => PeerSettings | undefined;
   /** Called with each log line of a node. */
   readonly onLog?: (node: NodeId, sentence: string) => void;
+  /** Called when a node has stored a committed state of the cluster log. */
+  readonly onState?: (node: NodeId, state: ClusterState) => void;
   /** Called when a real node would exit with this message. The simulated one runs on, unless the caller ends it. */
   readonly onFatal?: (node: NodeId, message: string) => void;
 }
@@ -154,7 +157,7 @@ export class SimCluster {
       newCluster,
       peerSettings,
       hasLog,
-      onState() {},
+      onState: ({ state }) => this.options.onState?.(id, state),
       onFatal,
       storeFacts: () => "",
       answerSurvey: () => "",
@@ -295,7 +298,8 @@ export class SimCluster {
     return this.outcomeOf((done) => this.member(at).clear(request, done));
   }
 
-  protected outcomeOf<Outcome>(ask: (done: (outcome: Outcome) => void) => void): Outcome {
+  /** Runs until a request has its answer. */
+  outcomeOf<Outcome>(ask: (done: (outcome: Outcome) => void) => void): Outcome {
     let outcome: Outcome | undefined;
     ask((result) => {
       assert(outcome === undefined, "a request is answered exactly once");

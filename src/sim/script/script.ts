@@ -24,8 +24,12 @@ export interface Shape {
   readonly lagMsMax?: number;
   /** Whether the leader of the real cluster log is struck when it removes a voter (leader-ambush.ts). */
   readonly hasAmbush?: boolean;
-  /** Whether a run that changes the layout has clients of an agreed cell too (agreed-clients.ts). */
+  /** Whether the run has an agreed bucket, with clients of one cell (agreed-clients.ts). */
   readonly hasAgreedCell?: boolean;
+  /** Set if the agreed bucket has transactions too. */
+  readonly transfers?: AgreedTraffic;
+  /** Set if the agreed bucket has values that expire too. */
+  readonly reservations?: AgreedTraffic;
   /** The bucket with a secondary index, in runs that have one (index-clients.ts). */
   readonly indexed?: IndexedBucket;
   /** Set if all buckets have feeds, which readers follow (feed-reader.ts). */
@@ -43,6 +47,12 @@ export interface Shape {
   readonly coalesceMs: number | undefined;
   /** For each node, how far its wall clock is ahead, and how fast it runs. */
   readonly clocks: readonly NodeTime[];
+}
+
+interface AgreedTraffic {
+  readonly keys: number;
+  /** The mean time between two clients. */
+  readonly gapMs: number;
 }
 
 export interface IndexedBucket {

@@ -1,0 +1,36 @@
+/** What the nodes must remove from the agreed bucket by themselves, once its clients have gone. */
+import { type Agreed, agreed } from "../../core/crdt/agreed.js";
+import { ALL_ROWS, bucketOfRow, keyOfRow, stateOfRecord } from "../../core/replica/rows.js";
+import { textOf } from "../../util/bytes.js";
+import { AGREED_BUCKET } from "../cells.js";
+import { SIM_ROWS_MAX } from "../invariants.js";
+import type { SimCluster } from "../sim-cluster.js";
+
+/** The probe of each kind of leftovers. A run that hits one passes only if the leftover goes. */
+export const LEFTOVER_PROBES = {
+  "an unfinished transaction": "a transaction was left to the upkeep",
+  "a value with a ttl": "an agreed value was left to the sweep",
+  "a tombstone": "an agreed tombstone was left to the collection",
+} as const;
+
+interface Leftover {
+  readonly kind: keyof typeof LEFTOVER_PROBES;
+  readonly place: string;
+}
+
+/** Looks at the disks, because a read would tidy up. `collects` tells whether tombstones are due within the run. */
+export function leftoversOf(cluster: SimCluster, collects: boolean): Leftover[] {
+  const kindOf = (state: Agreed | undefined): Leftover["kind"] | undefined => {
+    if (state?.slot !== undefined) return "an unfinished transaction";
+    if (state?.expiresAtMs !== undefined) return "a value with a ttl";
+    return collects && agreed.isDead(state, cluster.clock.wallMs()) ? "a tombstone" : undefined;
+  };
+  return cluster.members.flatMap((node) => {
+    const disk = cluster.disk(node);
+    return disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX).flatMap((row) => {
+      const record = bucketOfRow(row) === AGREED_BUCKET ? disk.peek(row) : undefined;
+      const kind = record && kindOf(agreed.decode(stateOfRecord(row, record)));
+      return kind === undefined ? [] : { kind, place: `${textOf(keyOfRow(row))} at ${node}` };
+    });
+  });
+}

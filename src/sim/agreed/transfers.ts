@@ -1,0 +1,179 @@
+/**
+ * Clients of transactions, which ledger.ts checks. They move money between accounts, read one key or all together, and
+ * repeat their calls through other nodes, also while the first attempt is still under way.
+ *
+ * A transfer's conditions would stop its second commit even if its name did not. So some clients write two notices
+ * without any condition. Some transfers write a receipt, which nobody reads before the end, so only the nodes' upkeep
+ * finds a lock that is left on it.
+ */
+import type {
+  ReadTogetherOutcome,
+  TransactionWrite,
+  TransactOutcome,
+  TransactRequest,
+} from "../../core/coordinator/transaction-api.js";
+import { highestTimeUs } from "../../core/crdt/causal-context.js";
+import type { View } from "../../core/crdt/lattice.js";
+import { BODY_BYTES, ID_BYTES } from "../../core/crdt/operation.js";
+import type { NodeId } from "../../core/ports.js";
+import { utf8 } from "../../util/bytes.js";
+import { between, happens, pick, shuffled } from "../../util/seeded-random.js";
+import { endOf } from "./history.js";
+import { bookingText, Ledger } from "./ledger.js";
+import { type AgreedHost, type AgreedLoad, cellNamed, failureText, putOf, textIn, unchangedSince } from "./load.js";
+
+export const TRANSFER_PROBES = {
+  repeated: "a repeated transaction learned of its commit",
+  moving: "a transaction committed while the layout changed",
+} as const;
+
+const NOTICES: readonly string[] = ["notice 1", "notice 2"];
+/** The short deadline ends some transactions half-way. */
+const DEADLINES_MS: readonly number[] = [100, 2000, 2000, 2000];
+const REPEAT_AFTER_MS: readonly number[] = [5, 300, 2000];
+const RECEIPT_CHANCE = 0.6;
+/** The last read takes all keys in one request. */
+const KEYS_MAX = 40;
+const SENDS_MAX = 3;
+const LOST_ANSWER_CHANCE = 0.25;
+
+interface Write extends Pick<TransactionWrite, "condition"> {
+  readonly key: string;
+  readonly text: string;
+}
+
+export class Transfers implements AgreedLoad {
+  readonly keys: string[];
+  private readonly accounts: readonly string[];
+  private readonly ledger: Ledger;
+  private reads = 0;
+
+  constructor(
+    private readonly host: AgreedHost,
+    accounts: number,
+  ) {
+    this.accounts = Array.from({ length: accounts }, (_, index) => `account ${index + 1}`);
+    this.keys = [...this.accounts, ...NOTICES];
+    this.ledger = new Ledger(host, this.accounts);
+  }
+
+  begin(node: NodeId): void {
+    const { random } = this.host;
+    const kind = pick(random, ["transfer", "transfer", "transfer", "notice", "audit", "glance"] as const);
+    if (kind === "transfer") this.transfer(node);
+    else if (kind === "notice") this.writeNotices(node);
+    else this.read(node, kind === "audit" ? [...this.accounts, ...NOTICES] : [pick(random, this.accounts)], () => {});
+  }
+
+  whyUnreadable(node: NodeId, deadlineMs: number): string | undefined {
+    const name = `last read of all accounts at ${node}`;
+    const check = this.beginRead(name, this.keys);
+    const { cluster } = this.host;
+    const request = { keys: this.keys.map(cellNamed), deadlineMs };
+    const outcome = cluster.outcomeOf<ReadTogetherOutcome>((done) => cluster.member(node).readTogether(request, done));
+    if (!outcome.ok) return failureText(name, outcome);
+    check(outcome.views);
+    return undefined;
+  }
+
+  private read(node: NodeId, keys: readonly string[], onViews: (views: readonly View[]) => void): void {
+    const { cluster, random } = this.host;
+    const check = this.beginRead(`read ${++this.reads} of accounts at ${node}`, keys);
+    const request = { keys: keys.map(cellNamed), deadlineMs: pick(random, DEADLINES_MS) };
+    cluster.member(node).readTogether(request, (outcome) => {
+      if (!outcome.ok) return;
+      check(outcome.views);
+      cluster.clock.after(0, () => onViews(outcome.views));
+    });
+  }
+
+  private beginRead(name: string, keys: readonly string[]): (views: readonly View[]) => void {
+    const check = this.ledger.begin(name);
+    return (views) => {
+      const found = views.map((view, index) => ({
+        key: keys[index] as string,
+        text: textIn(view),
+        versionUs: highestTimeUs(view.context),
+      }));
+      this.host.say(`${name}: ${found.map(({ key, text }) => `${key} has ${endOf(text) || "nothing"}`).join(", ")}`);
+      check(found);
+    };
+  }
+
+  private transfer(node: NodeId): void {
+    const { random } = this.host;
+    const keys = shuffled(random, this.accounts).slice(0, 2);
+    const amount = between(random, 1, 99);
+    this.read(node, keys, (views) => {
+      if (!this.host.serves(node)) return;
+      const hasReceipt = this.keys.length < KEYS_MAX && happens(random, RECEIPT_CHANCE);
+      const receipts = hasReceipt ? [`receipt ${this.keys.length}`] : [];
+      this.keys.push(...receipts);
+      const number = this.ledger.newCall([...keys, ...receipts]);
+      const writes = views.map((view, index) => ({
+        key: keys[index] as string,
+        text: textIn(view) + bookingText(number, index === 0 ? -amount : amount),
+        condition: unchangedSince(view),
+      }));
+      this.call(node, number, [...writes, ...signed(receipts, number)]);
+    });
+  }
+
+  private writeNotices(node: NodeId): void {
+    const number = this.ledger.newCall(NOTICES);
+    this.call(node, number, signed(NOTICES, number));
+  }
+
+  /** Sends a call until its client knows the outcome, or gives up. Commits are checked even if their answer is lost. */
+  private call(first: NodeId, number: number, writes: readonly Write[]): void {
+    const { cluster, random, noted } = this.host;
+    const name = `transaction ${number}`;
+    const request = this.requestOf(first, number, writes);
+    const check = this.ledger.begin(name);
+    let sends = 0;
+    let commits = 0;
+    let isOver = false;
+    const onOutcome = (outcome: TransactOutcome, isHeard: boolean) => {
+      if (outcome.ok) {
+        check(writes.map((write) => ({ ...write, versionUs: highestTimeUs(outcome.context) })));
+        if (++commits > 1) noted.add(TRANSFER_PROBES.repeated);
+        if (cluster.topology.phase !== "stable") noted.add(TRANSFER_PROBES.moving);
+        isOver ||= isHeard;
+        return;
+      }
+      // Of a repetition's failures, only an unmet condition tells something about the earlier attempts.
+      const isCertain = !outcome.failure.mayHaveApplied && (sends === 1 || outcome.failure.kind === "unmet");
+      if (!isHeard || !isCertain) return;
+      isOver = true;
+      this.ledger.onRefused(name, number);
+    };
+    const send = (node: NodeId) => {
+      if (isOver || sends === SENDS_MAX || !this.host.serves(node)) return;
+      const attempt = ++sends;
+      this.host.say(`${name} is sent to ${node}: ${writes.map(({ key }) => key).join(", ")}`);
+      cluster.member(node).transact({ ...request, isFirst: attempt === 1 }, (outcome) => {
+        this.host.say(`${name} at ${node}: ${outcome.ok ? "committed" : outcome.failure.kind}`);
+        onOutcome(outcome, attempt === sends && !happens(random, LOST_ANSWER_CHANCE));
+      });
+      cluster.clock.after(pick(random, REPEAT_AFTER_MS), () => send(pick(random, cluster.members)));
+    };
+    send(first);
+  }
+
+  private requestOf(node: NodeId, number: number, writes: readonly Write[]): TransactRequest {
+    const { cluster, random } = this.host;
+    return {
+      writes: writes.map(({ key, text, condition }) => ({ ...cellNamed(key), op: putOf(text), condition })),
+      checks: [],
+      id: { id: utf8(`${number}`.padEnd(ID_BYTES)), body: new Uint8Array(BODY_BYTES) },
+      // A real client copies the clock of a node too.
+      beganMs: cluster.member(node).describe().clockMs,
+      deadlineMs: pick(random, DEADLINES_MS),
+    };
+  }
+}
+
+/** Writes without a condition, whose values only name their call. */
+function signed(keys: readonly string[], number: number): Write[] {
+  return keys.map((key) => ({ key, text: bookingText(number, 0) }));
+}
