@@ -1,54 +1,55 @@
 /**
- * Clients of one agreed cell, in runs that change the layout. Each reads the cell, and appends a number of its own on
- * the condition that the cell is unchanged. So the value is the cell's history, and every answer must continue all
- * answers that were given before its request began.
+ * The clients of the agreed bucket (agreed/): compare-and-set on one cell, and in some runs transactions and values
+ * that expire. They go on until the faults end.
  */
-import { DEFAULT_HEDGE } from "../core/config/cluster.js";
-import { EMPTY_CONTEXT, lastStampOf } from "../core/crdt/causal-context.js";
-import type { View } from "../core/crdt/lattice.js";
 import type { NodeId } from "../core/ports.js";
-import { textOf, utf8 } from "../util/bytes.js";
-import { between, pick, type Random } from "../util/seeded-random.js";
-import { AGREED_BUCKET } from "./cells.js";
-import type { SimCluster } from "./sim-cluster.js";
+import { between, pick } from "../util/seeded-random.js";
+import { APPEND_PROBES, Appends } from "./agreed/appends.js";
+import { LEDGER_PROBES } from "./agreed/ledger.js";
+import { LEFTOVER_PROBES, leftoversOf } from "./agreed/leftovers.js";
+import { type AgreedHost, type AgreedLoad, requestFor } from "./agreed/load.js";
+import { Reservations } from "./agreed/reservations.js";
+import { SEAT_PROBES } from "./agreed/seat.js";
+import { TRANSFER_PROBES, Transfers } from "./agreed/transfers.js";
+import { areEqual } from "./invariants.js";
+import type { Shape } from "./script/script.js";
+import { collectsWithinSeconds } from "./script/short-limits.js";
 
-const CELL = { bucket: AGREED_BUCKET, key: utf8("history"), level: "QUORUM", deadlineMs: 1000 } as const;
-const READ = { ...CELL, hedge: DEFAULT_HEDGE, readRepair: true };
-const GAPS_MS = [40, 150, 600];
+export const AGREED_PROBES: readonly string[] = [
+  APPEND_PROBES,
+  LEDGER_PROBES,
+  TRANSFER_PROBES,
+  SEAT_PROBES,
+  LEFTOVER_PROBES,
+].flatMap((probes) => Object.values(probes));
 
-interface AgreedClientsHost {
-  readonly cluster: SimCluster;
-  readonly random: Random;
-  readonly violations: string[];
-  serves(node: NodeId): boolean;
-  say(line: string): void;
-}
+const APPEND_GAPS_MS = [40, 150, 600];
 
 export class AgreedClients {
-  /** The longest history that was answered. */
-  private longest = "";
-  private begun = 0;
+  private readonly host: AgreedHost;
+  private readonly appends: Appends;
+  /** Each load, with the mean time between two of its clients. */
+  private readonly gapsMs = new Map<AgreedLoad, number>();
   private isStopped = false;
-  private readonly gapMs: number;
 
-  constructor(private readonly host: AgreedClientsHost) {
-    this.gapMs = pick(host.random, GAPS_MS);
+  constructor(
+    host: AgreedHost,
+    private readonly shape: Shape,
+  ) {
+    const { transfers, reservations } = shape;
+    this.host = { ...host, serves: (node) => !this.isStopped && host.serves(node) };
+    this.appends = new Appends(this.host);
+    this.gapsMs.set(this.appends, pick(host.random, APPEND_GAPS_MS));
+    if (transfers) this.gapsMs.set(new Transfers(this.host, transfers.keys), transfers.gapMs);
+    if (reservations) this.gapsMs.set(new Reservations(this.host, reservations.keys), reservations.gapMs);
   }
 
-  /** Begins a client, and the next one a little later. */
-  tick(): void {
-    const { cluster, random } = this.host;
-    if (this.isStopped) return;
-    cluster.clock.after(between(random, 0, 2 * this.gapMs), () => this.tick());
-    const node = pick(random, cluster.ids);
-    if (!this.host.serves(node)) return;
-    const number = ++this.begun;
-    const before = this.longest;
-    cluster.member(node).read(READ, (outcome) => {
-      if (!outcome.ok) return;
-      this.check(`agreed read ${number} at ${node}`, historyIn(outcome.view), before);
-      cluster.clock.after(0, () => this.append(node, number, outcome.view));
-    });
+  get keys(): string[] {
+    return [...this.gapsMs.keys()].flatMap(({ keys }) => keys);
+  }
+
+  start(): void {
+    for (const [load, gapMs] of this.gapsMs) this.tick(load, gapMs);
   }
 
   stop(): void {
@@ -60,50 +61,40 @@ export class AgreedClients {
    * trips and two commits. Between distant datacenters with slow disks that exceeds the deadline of the clients.
    */
   whyUnreadable(deadlineMs: number): string | undefined {
-    const { cluster } = this.host;
-    const node = cluster.members[0] as NodeId;
-    const before = this.longest;
-    const name = `last agreed read at ${node}`;
-    const outcome = cluster.read(node, { ...READ, deadlineMs });
-    if (!outcome.ok) return `${name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
-    this.check(name, historyIn(outcome.view), before);
-    return undefined;
+    return this.appends.whyUnreadable(this.reader, deadlineMs);
   }
 
-  /** Reads the cell from all replicas, so that each of them finds its copy if that is damaged. */
+  /**
+   * Reads from all replicas, so that each of them finds its copy if that is damaged. While the replicas are equal, only
+   * the one cell is read, which leaves locks and due values to the nodes.
+   */
   readAll(deadlineMs: number): void {
     const { cluster } = this.host;
-    const node = cluster.members[0] as NodeId;
-    const before = this.longest;
-    const outcome = cluster.read(node, { ...READ, level: "ALL", deadlineMs });
-    if (outcome.ok) this.check(`agreed read of all replicas at ${node}`, historyIn(outcome.view), before);
+    this.appends.whyUnreadable(this.reader, deadlineMs, "ALL");
+    if (areEqual(cluster)) return;
+    for (const key of this.keys) cluster.read(this.reader, { ...requestFor(key, deadlineMs), level: "ALL" });
   }
 
-  private append(node: NodeId, number: number, view: View): void {
-    if (this.isStopped || !this.host.serves(node)) return;
-    const version = view.contents.length === 0 ? undefined : lastStampOf(view.context);
-    const condition =
-      version === undefined ? { kind: "absent" as const } : { kind: "versions" as const, versions: [version] };
-    const history = `${historyIn(view)}${number} `;
-    const before = this.longest;
-    const op = { kind: "put", contentType: "", value: utf8(history), expiresAtMs: undefined } as const;
-    this.host.cluster.member(node).write({ ...CELL, op, condition, context: EMPTY_CONTEXT }, (outcome) => {
-      if (outcome.ok) this.check(`agreed change ${number} at ${node}`, history, before);
-    });
+  /** What the nodes have not tidied up yet, if anything. When nothing is left, all keys are read and checked. */
+  whyUnfinished(deadlineMs: number): string | undefined {
+    const { cluster, noted } = this.host;
+    const leftovers = leftoversOf(cluster, collectsWithinSeconds(this.shape));
+    for (const { kind } of leftovers) noted.add(LEFTOVER_PROBES[kind]);
+    const [first] = leftovers;
+    if (first !== undefined) return `${first.place} still has ${first.kind}`;
+    return [...this.gapsMs.keys()].flatMap((load) => load.whyUnreadable(this.reader, deadlineMs) ?? [])[0];
   }
 
-  private check(name: string, history: string, before: string): void {
-    const { violations } = this.host;
-    const endOf = (text: string) => text.split(" ").slice(-4).join(" ").trim();
-    const report = (wrong: string, other: string) =>
-      violations.push(`${name}: ${wrong} (${endOf(history)}; ${endOf(other)})`);
-    this.host.say(`${name}: ${endOf(history)}`);
-    if (!history.startsWith(before)) report("an agreed change was lost", before);
-    else if (history.startsWith(this.longest)) this.longest = history;
-    else if (!this.longest.startsWith(history)) report("two histories were agreed on", this.longest);
+  private get reader(): NodeId {
+    return this.host.cluster.members[0] as NodeId;
   }
-}
 
-function historyIn({ contents: [content] }: View): string {
-  return content === undefined ? "" : (textOf(content.value) ?? "");
+  /** Begins a client, and the next one a little later. */
+  private tick(load: AgreedLoad, gapMs: number): void {
+    const { cluster, random } = this.host;
+    if (this.isStopped) return;
+    cluster.clock.after(between(random, 0, Math.ceil(2 * gapMs)), () => this.tick(load, gapMs));
+    const node = pick(random, cluster.ids);
+    if (this.host.serves(node)) load.begin(node);
+  }
 }

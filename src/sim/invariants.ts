@@ -5,9 +5,10 @@
 
 import { latticesOf } from "../core/node/buckets.js";
 import { type NodeId, type Row, StorageDamage } from "../core/ports.js";
-import { ALL_ROWS, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
+import { ALL_ROWS, bucketOfRow, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
 import { type Layout, ownersIn } from "../core/ring/layout.js";
 import { bytesToMapKey, equalBytes } from "../util/bytes.js";
+import { AGREED_BUCKET } from "./cells.js";
 import { LOSING_KINDS } from "./script/draw-faults.js";
 import type { Script, Shape } from "./script/script.js";
 import { collectsWithinSeconds, deadRow } from "./script/short-limits.js";
@@ -167,12 +168,13 @@ function isFalseLoss(cluster: SimCluster, node: NodeId): boolean {
   return replicas > 1 && cluster.member(node).lostData().partitions > 0;
 }
 
-/** Which node still stores a dead row; undefined if none does. */
+/** Which node still stores a dead row; undefined if none does. Agreed ones take longer (agreed/leftovers.ts). */
 export function deadRowOf(cluster: SimCluster): string | undefined {
   const wallMs = cluster.clock.wallMs();
   const latticeOf = latticesOf(cluster.config);
   for (const node of cluster.ids) {
-    const dead = deadRow(node, storedAt(cluster, node) ?? [], latticeOf, wallMs);
+    const rows = storedAt(cluster, node)?.filter(({ key }) => bucketOfRow(key) !== AGREED_BUCKET);
+    const dead = deadRow(node, rows ?? [], latticeOf, wallMs);
     if (dead !== undefined) return dead;
   }
   return undefined;

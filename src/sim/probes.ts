@@ -5,6 +5,9 @@
  * that operators see, so the store has no code for the simulator.
  */
 import type { Failure } from "../core/coordinator/coordinator.js";
+import type { Layout } from "../core/ring/layout.js";
+import { AGREED_PROBES } from "./agreed-clients.js";
+import { LOG_PROBES } from "./checkers/cluster-log.js";
 import { BESIDE_DELETE } from "./checkers/counter-model.js";
 import { ADD_WON, FIELD_HIDDEN } from "./checkers/map-model.js";
 import { RANGE_CUT, RANGE_GAP } from "./checkers/row-checker.js";
@@ -16,6 +19,8 @@ import { MINTER_SILENT, READ_FIRST } from "./workload.js";
 
 /** The sum of a metric over all nodes. */
 type Metered = (name: string, labels?: Record<string, string>) => number;
+
+const FINISHED_BY_OTHERS = "murmur_transactions_finished_by_others_total";
 
 const METERED: readonly (readonly [probe: string, isHit: (metered: Metered) => boolean])[] = [
   ["a read mended a replica", (metered) => metered("murmur_read_repairs_total") > 0],
@@ -71,6 +76,17 @@ const METERED: readonly (readonly [probe: string, isHit: (metered: Metered) => b
   ["a silent minter was stood in for", (metered) => metered("murmur_updates_repeated_total") > 0],
   ["a feed read a key again", (metered) => metered("murmur_feed_keys_read_total", { from: "replicas" }) > 0],
   ["a hint expired", (metered) => metered("murmur_hints_expired_total") > 0],
+  ["a read had an agreed change decided", (metered) => metered("murmur_agreement_reads_settled_total") > 0],
+  ["a transaction began anew", (metered) => metered("murmur_transaction_conflicts_total", { outcome: "retried" }) > 0],
+  ["others completed a transaction", (metered) => metered(FINISHED_BY_OTHERS, { outcome: "committed" }) > 0],
+  ["others undid a transaction", (metered) => metered(FINISHED_BY_OTHERS, { outcome: "aborted" }) > 0],
+  ["a request began again in a new layout", (metered) => metered("murmur_requests_restarted_total") > 0],
+];
+
+/** Probes that compare the layout at the end of a run with the first one. */
+const MOVED: readonly (readonly [probe: string, isHit: (first: Layout, last: Layout) => boolean])[] = [
+  ["partitions moved to a new member", (first, last) => hasOwnerBeyond(last, first)],
+  ["partitions moved away from a former member", hasOwnerBeyond],
 ];
 
 const FAILURES: readonly Failure["kind"][] = [
@@ -94,11 +110,14 @@ const NOTED: readonly string[] = [
   SIBLING_EXPIRED,
   CURSOR_EXPIRED,
   CLEAR_DELIVERED,
+  ...AGREED_PROBES,
+  ...Object.values(LOG_PROBES),
 ];
 
 /** All probes. */
 export const PROBES: readonly string[] = [
   ...METERED.map(([probe]) => probe),
+  ...MOVED.map(([probe]) => probe),
   ...FAILURES.map(failureProbe),
   ...NOTED,
   ...FAULT_KINDS.map(faultProbe),
@@ -117,10 +136,16 @@ export function probesOf(
   const failed = FAILURES.filter((kind) => failures.has(kind)).map(failureProbe);
   return [
     ...hit,
+    ...MOVED.filter(([, isHit]) => isHit(cluster.layout, cluster.topology.old)).map(([probe]) => probe),
     ...failed,
     ...NOTED.filter((probe) => noted.has(probe)),
     ...FAULT_KINDS.filter((kind) => faults.has(kind)).map(faultProbe),
   ];
+}
+
+/** Whether a layout has an owner that is no member of the other one. */
+function hasOwnerBeyond({ owners }: Layout, other: Layout): boolean {
+  return owners.flat(2).some((owner) => !other.members.some(({ id }) => id === owner));
 }
 
 function faultProbe(kind: string): string {

@@ -14,6 +14,7 @@ import { AgreedClients } from "./agreed-clients.js";
 import { AGREED_BUCKET, addressOf, BUCKET, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
 import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
 import { ClearChecker } from "./checkers/clears.js";
+import { ClusterLogChecker } from "./checkers/cluster-log.js";
 import { Owners } from "./checkers/owners.js";
 import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
@@ -76,6 +77,8 @@ const CHANGE_MS_MAX = 180_000;
 const INDEX_MS_MAX = 60_000;
 /** The time for the readers of feeds to catch up, once all replicas are equal. */
 const FEED_MS_MAX = 60_000;
+/** The time for the upkeep of agreed keys. It waits a minute to finish a transaction, and another to forget its tombstones. */
+const AGREED_MS_MAX = 180_000;
 const LAST_DEADLINE_MS = 2000;
 /** A key that no script uses. */
 const NEW_KEY = 1_000_000;
@@ -98,6 +101,7 @@ class Simulation {
   private readonly keys: ReadonlySet<number>;
   private readonly modelledKeys: ModelledKeys;
   private readonly rows: RowChecker;
+  private readonly logChecker: ClusterLogChecker;
   /** The operator, who exists only in runs that change the layout. */
   private operator: Operator | undefined;
   private ambush: LeaderAmbush | undefined;
@@ -116,6 +120,7 @@ class Simulation {
     this.trace = new Trace(say);
     this.cluster = clusterOf(script, {
       onLog: (node, sentence) => this.onLogLine(node, sentence),
+      onState: (node, state) => this.logChecker.onState(node, state, this.cluster.member(node).clusterLog?.leader),
       onFatal: (node, message) => this.onFatal(node, message),
     });
     const losesCopies = script.swarm.some((kind) => LOSING_KINDS.includes(kind));
@@ -135,6 +140,7 @@ class Simulation {
     const { owners, noted } = this;
     const { violations } = this.checker;
     const models = modelsOf({ ...limits, ...time, owners, violations, noted });
+    this.logChecker = new ClusterLogChecker(violations, noted);
     this.rows = new RowChecker(script, this.checker, models.counter, this.noted);
     this.modelledKeys = new ModelledKeys(script, this.cluster, this.owners, models, LAST_DEADLINE_MS);
     this.clocksMayGoBack = jumpsMs(script) >= this.cluster.config.limits.clockSkewMsMax;
@@ -190,6 +196,7 @@ class Simulation {
     const { cluster, script } = this;
     cluster.startAll(START_MS + ROUND_TRIPS_TO_START * 2 * script.shape.distanceMs);
     if (script.shape.spares !== undefined) this.beginLayoutChanges();
+    if (script.shape.hasAgreedCell === true) this.beginAgreedClients();
     if (script.shape.indexed !== undefined) this.beginIndexClients(script.shape.indexed);
     this.beginFeedReaders();
     const fromMs = cluster.clock.nowMs();
@@ -223,15 +230,22 @@ class Simulation {
     this.operator = new Operator(cluster, script, this.faults);
     if (script.shape.hasAmbush === true)
       this.ambush = new LeaderAmbush(cluster, (fault, drawnFor) => this.inject(fault, drawnFor));
-    if (script.shape.hasAgreedCell !== true) return;
-    this.agreedClients = new AgreedClients({
+  }
+
+  private beginAgreedClients(): void {
+    const { cluster, script, noted } = this;
+    const offMs = clocksOffMs(script);
+    const host = {
       cluster,
+      noted,
       random: new SimRandom(`${script.seed}/agreed`),
       violations: this.checker.violations,
-      serves: (node) => this.serves(node),
-      say: (line) => this.say(line),
-    });
-    this.agreedClients.tick();
+      clocksOffMs: () => offMs,
+      serves: (node: NodeId) => this.serves(node),
+      say: (line: string) => this.say(line),
+    };
+    this.agreedClients = new AgreedClients(host, script.shape);
+    this.agreedClients.start();
   }
 
   private beginIndexClients(bucket: IndexedBucket): void {
@@ -316,7 +330,10 @@ class Simulation {
         forgetMsMax(
           cluster.config.limits,
           script.shape,
-          this.keys.size + this.modelledKeys.size + (this.indexClients?.keys.length ?? 0),
+          this.keys.size +
+            this.modelledKeys.size +
+            (this.indexClients?.keys.length ?? 0) +
+            (this.agreedClients?.keys.length ?? 0),
         )
       : 0;
     const wrong =
@@ -330,8 +347,10 @@ class Simulation {
     if (wrong !== undefined) return cluster.topology.step === step ? wrong : this.converge();
     this.say(`all replicas are equal after ${Math.round(cluster.clock.nowMs() - fromMs)} ms`);
     const wrongIndex = this.failureAfter(cluster.clock.nowMs(), INDEX_MS_MAX, () => this.indexClients?.whyWrong());
+    const whyUnfinished = () => this.agreedClients?.whyUnfinished(LAST_DEADLINE_MS);
+    const unfinished = this.failureAfter(cluster.clock.nowMs(), AGREED_MS_MAX + forgetMs, whyUnfinished);
     const wrongMirror = this.wrongMirror();
-    return this.checker.violations[0] ?? wrongIndex ?? wrongMirror ?? overBound(cluster);
+    return this.checker.violations[0] ?? wrongIndex ?? unfinished ?? wrongMirror ?? overBound(cluster);
   }
 
   /** Waits until the mirror of each feed has what reads find. Returns the difference that stays, if any. */
@@ -452,7 +471,7 @@ class Simulation {
 
 function clusterOf(
   { seed, shape, steps }: Script,
-  listeners: Pick<SimClusterOptions, "onLog" | "onFatal">,
+  listeners: Pick<SimClusterOptions, "onLog" | "onState" | "onFatal">,
 ): SimCluster {
   const { datacenters, clocks, ...sizes } = shape;
   return new SimCluster({

@@ -10,6 +10,7 @@ import type { Level, Limits } from "../../core/config/limits.js";
 import { below, between, fraction, happens, pick, type Random } from "../../util/seeded-random.js";
 import { cellOf, counterCellOf, isCell } from "../cells.js";
 import { SimRandom } from "../random.js";
+import { withAgreedClients } from "./draw-agreed.js";
 import { type DrawnChanges, drawChanges, FIRST_KEY, withCoalescing, withExpiry, withIds } from "./draw-changes.js";
 import {
   DATACENTER_CUT,
@@ -68,7 +69,8 @@ export function drawScript(seed: number): Script {
   const hedge = pick(random.fork("hedge"), HEDGES);
   const script = withSmallSegments(random.fork("segments"), { seed, shape: scrubbed, hedge, swarm, steps });
   const whole = changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
-  return withFeeds(random.fork("feed readers"), withIndex(random.fork("secondary index"), whole, durationMs));
+  const followed = withFeeds(random.fork("feed readers"), withIndex(random.fork("secondary index"), whole, durationMs));
+  return withAgreedClients(random.fork("agreed clients"), followed, durationMs);
 }
 
 const HEDGES: readonly HedgePolicy[] = [
