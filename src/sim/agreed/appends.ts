@@ -1,4 +1,6 @@
-/** Clients of one agreed cell. Each reads it, and appends a number of its own on the condition that it is unchanged. */
+/**
+ * Clients of one agreed cell. Each reads it, and appends a number of its own on the condition that it is unchanged.
+ */
 import type { Level } from "../../core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";

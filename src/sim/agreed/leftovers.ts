@@ -1,4 +1,6 @@
-/** What the nodes must remove from the agreed bucket by themselves, once its clients have gone. */
+/**
+ * What the nodes must remove from the agreed bucket by themselves, once its clients have gone.
+ */
 import { type Agreed, agreed } from "../../core/crdt/agreed.js";
 import { ALL_ROWS, bucketOfRow, keyOfRow, stateOfRecord } from "../../core/replica/rows.js";
 import { textOf } from "../../util/bytes.js";

@@ -1,4 +1,6 @@
-/** What the kinds of clients of the agreed bucket have in common. */
+/**
+ * What the kinds of clients of the agreed bucket have in common.
+ */
 import { DEFAULT_HEDGE } from "../../core/config/cluster.js";
 import type { Failed, ReadRequest } from "../../core/coordinator/coordinator.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
