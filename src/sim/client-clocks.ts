@@ -7,7 +7,7 @@ import type { NodeId } from "../core/ports.js";
 import type { SimCluster } from "./sim-cluster.js";
 
 /** A client keeps its copy for as long as a real one does by default. */
-const REFRESH_MS = 30_000;
+export const REFRESH_MS = 30_000;
 const US_PER_MS = 1000;
 
 export class ClientClocks {

@@ -19,8 +19,10 @@ import type { NodeId } from "../core/ports.js";
 import { ALL_ROWS, bucketOfRow, isSoundRecord } from "../core/replica/rows.js";
 import { unreachable } from "../util/assert.js";
 import type { Random } from "../util/seeded-random.js";
+import { ClockHistory } from "./clock-history.js";
 import type { CopyKind, Tail } from "./disk.js";
-import { areEqual, SIM_ROWS_MAX } from "./invariants.js";
+import { areEqual, mayDropHints, SIM_ROWS_MAX } from "./invariants.js";
+import { LossHistory } from "./loss-history.js";
 import { SimRandom } from "./random.js";
 import { DEAD_MEMBER } from "./script/draw-faults.js";
 import type { Fault } from "./script/script.js";
@@ -52,6 +54,9 @@ export class Faults {
   readonly harmed = new Set<NodeId>();
   /** The nodes at which a flipped bit has flipped back, so that a damaged record has become sound without a repair. */
   readonly flippedBack = new Set<NodeId>();
+  readonly clocks: ClockHistory;
+  readonly losses: LossHistory;
+  private readonly failingReads = new Set<NodeId>();
   private readonly paused = new Map<NodeId, number>();
   /** The total length of each node's pauses that have ended. */
   private readonly pausedMs = new Map<NodeId, number>();
@@ -73,6 +78,8 @@ export class Faults {
     private readonly onGone: (node: NodeId) => void,
   ) {
     this.random = new SimRandom(`${seed}/disks`);
+    this.clocks = new ClockHistory(cluster);
+    this.losses = new LossHistory(cluster, () => mayDropHints(cluster, this.clocks.offMs(0)));
   }
 
   /** Applies a fault; false if it was skipped. */
@@ -104,6 +111,7 @@ export class Faults {
   killForGood(node: NodeId): boolean {
     if (!this.canLoseDisk(node)) return false;
     this.dead = node;
+    this.losses.onDisk(node, "empty");
     this.harmed.add(node);
     this.counts.set(DEAD_MEMBER, (this.counts.get(DEAD_MEMBER) ?? 0) + 1);
     return this.crash(node, "lost");
@@ -121,6 +129,7 @@ export class Faults {
     cluster.clock.after(0, () => {
       if (!cluster.runs(node) || cluster.startsOf(node) !== starts) return;
       this.crash(node, "kept");
+      this.losses.onDisk(node, "empty");
       cluster.wipe(node);
       this.startAgain(node);
     });
@@ -128,8 +137,21 @@ export class Faults {
 
   private startAgain(node: NodeId): void {
     this.start(node);
-    const clock = this.cluster.nodeClock(node);
-    if (this.isHealed) clock.jump(this.cluster.clock.wallMs() - clock.wallMs());
+    if (this.isHealed) this.setClockRight(node);
+  }
+
+  private setClockRight(node: NodeId): void {
+    this.clocks.jump(node, this.cluster.clock.wallMs() - this.cluster.nodeClock(node).wallMs());
+  }
+
+  private failReads(node: NodeId, failRate: number): true {
+    this.cluster.disk(node).failReads(failRate, this.random);
+    if (failRate === 0) this.failingReads.delete(node);
+    else {
+      this.failingReads.add(node);
+      this.losses.onDisk(node, "doubtful", () => !this.failingReads.has(node));
+    }
+    return true;
   }
 
   /** Ends all faults and starts all nodes. */
@@ -144,11 +166,10 @@ export class Faults {
       if (this.stopping.has(node)) this.crash(node, "kept");
       cluster.network.slow(node, 1);
       cluster.disk(node).fail(0, "full");
-      cluster.disk(node).failReads(0, this.random);
+      this.failReads(node, 0);
       if (node === this.dead) continue;
       if (!cluster.runs(node)) this.start(node);
-      const clock = cluster.nodeClock(node);
-      clock.jump(cluster.clock.wallMs() - clock.wallMs());
+      this.setClockRight(node);
     }
   }
 
@@ -182,8 +203,7 @@ export class Faults {
         cluster.disk(node).fail(fault.groups, fault.error);
         return true;
       case "reads":
-        cluster.disk(node).failReads(fault.failRate, this.random);
-        return true;
+        return this.failReads(node, fault.failRate);
       case "copy":
         cluster.disk(node).copy();
         return true;
@@ -208,7 +228,7 @@ export class Faults {
       case "stop":
         return this.stop(node);
       case "wipe":
-        return this.replace(node, () => this.cluster.wipe(node));
+        return this.replace(node, "empty", () => this.cluster.wipe(node));
       case "restore":
         return this.cluster.disk(node).hasCopy && this.restoreCopy(node, fault.as);
       case "pause":
@@ -216,12 +236,12 @@ export class Faults {
       case "resume":
         return this.paused.has(node) && this.resume(node);
       case "jump":
-        this.cluster.nodeClock(node).jump(fault.byMs);
+        this.clocks.jump(node, fault.byMs);
         return true;
       case "unreadable":
       case "flip":
       case "flip-key":
-        return damageRow(this.cluster, node, fault, this.isQuiet(), () => this.flippedBack.add(node));
+        return damageRow(this.cluster, node, fault, this.isQuiet(), this);
       default:
         return unreachable(fault);
     }
@@ -244,12 +264,14 @@ export class Faults {
 
   private start(node: NodeId): true {
     this.cluster.start(node);
+    this.clocks.onRestart(node);
     return true;
   }
 
   private crash(node: NodeId, tail: Tail): true {
     if (this.paused.has(node)) this.resume(node);
     this.stopping.delete(node);
+    this.clocks.look();
     this.cluster.crash(node, tail);
     this.onGone(node);
     return true;
@@ -257,6 +279,7 @@ export class Faults {
 
   private stop(node: NodeId): true {
     if (this.paused.has(node)) this.resume(node);
+    this.clocks.look();
     this.stopping.add(node);
     this.cluster.stop(node, () => {
       this.stopping.delete(node);
@@ -272,21 +295,23 @@ export class Faults {
   private losePower(node: NodeId, tail: Tail, groups: number): boolean {
     if (this.cluster.config.durability === "os" && !this.canLoseDisk(node)) return false;
     this.crash(node, tail);
+    if (this.cluster.config.durability === "os") this.losses.onDisk(node, "doubtful");
     this.cluster.losePower(node, groups);
     return true;
   }
 
   /** Ends a process and changes its disk in a way that no store survives at two nodes at once. */
-  private replace(node: NodeId, act: () => void): boolean {
+  private replace(node: NodeId, kind: "empty" | "doubtful", act: () => void): boolean {
     if (!this.canLoseDisk(node)) return false;
     this.crash(node, "lost");
+    this.losses.onDisk(node, kind, () => this.serves(node));
     act();
     return true;
   }
 
   private restoreCopy(node: NodeId, as: CopyKind): boolean {
     if (as === "snapshot" && (this.isCut || !areEqual(this.cluster))) return false;
-    const isRestored = this.replace(node, () => this.cluster.disk(node).restore(as));
+    const isRestored = this.replace(node, "doubtful", () => this.cluster.disk(node).restore(as));
     if (isRestored && as === "snapshot") this.oldCopy = new OldCopy(this.cluster, node);
     return isRestored;
   }
@@ -296,7 +321,7 @@ export class Faults {
   }
 
   /**
-   * Whether no data is lost with this node's disk: all nodes are ready and have their data, no write is under way,
+   * Whether no data is lost with this node's disk: all nodes are ready and have their data,
    * and each key has more than one owner.
    */
   private canLoseDisk(node: NodeId): boolean {
@@ -307,7 +332,7 @@ export class Faults {
     };
     const areReady = cluster.ids.every((id) => this.serves(id) && isReady(id));
     const haveTheirData = areReady && this.oldCopy?.isUnnoticed !== true;
-    return haveTheirData && this.isQuiet() && cluster.config.defaults.replication !== 1 && cluster.runs(node);
+    return haveTheirData && cluster.config.defaults.replication !== 1 && cluster.runs(node);
   }
 
   private pause(node: NodeId): boolean {
@@ -410,7 +435,7 @@ function damageRow(
   node: NodeId,
   { kind, pick }: DamageFault,
   isQuiet: boolean,
-  onFlippedBack: () => void,
+  { losses, flippedBack }: Faults,
 ): boolean {
   const disk = cluster.disk(node);
   const keys = disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX);
@@ -418,8 +443,9 @@ function damageRow(
   if (key === undefined) return false;
   const isUpdated = !latticesOf(cluster.config)(bucketOfRow(key)).blind;
   if (kind === "flip-key" && isUpdated && !(isQuiet && areEqual(cluster))) return false;
+  losses.onRow(node, kind === "flip-key" ? "unnoticed" : "damaged", key);
   if (kind === "unreadable") disk.damage(key);
   else if (kind === "flip-key") disk.flipKey(key, pick);
-  else if (isSoundRecord(key, disk.flip(key, pick))) onFlippedBack();
+  else if (isSoundRecord(key, disk.flip(key, pick))) flippedBack.add(node);
   return true;
 }

@@ -8,25 +8,17 @@ import type { Hedge } from "../core/config/cluster.js";
 import type { ChangesOutcome, ChangesPage } from "../core/coordinator/feed-api.js";
 import { cursorIn } from "../core/coordinator/feed-cursor.js";
 import type { NodeId } from "../core/ports.js";
-import { skewMsMax } from "../core/replica/entry-age.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { between, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
-import { type Cell, FeedMirror } from "./checkers/feed-mirror.js";
-import { ROTTEN_KEYS } from "./script/draw-faults.js";
+import { mayExpire } from "./checkers/feed-expiry.js";
+import { type Cell, FeedMirror, type MirrorHost } from "./checkers/feed-mirror.js";
 import type { FeedReading, Script } from "./script/script.js";
-import { collectsWithinSeconds } from "./script/short-limits.js";
-import type { SimCluster } from "./sim-cluster.js";
 
-interface FeedReaderHost {
-  readonly cluster: SimCluster;
+interface FeedReaderHost extends MirrorHost {
   readonly random: Random;
   readonly hedge: Hedge;
-  readonly violations: string[];
   /** Probes that no metric counts. */
   readonly noted: Set<string>;
-  readonly clocksOffMs: number;
-  /** Whether a disk may have lost something so far. */
-  isHarmed(): boolean;
   serves(node: NodeId): boolean;
   say(line: string): void;
 }
@@ -41,33 +33,15 @@ const LISTED_MAX = 50;
 
 /** The most buckets of one run that have a reader. */
 const READERS_MAX = 3;
-/** Faults after which entries may be missing, or after which replicas become ready without enough ready owners. */
-const EXPIRING_KINDS: readonly string[] = [
-  "power loss",
-  "old copy",
-  "failing reads",
-  "damage",
-  "clock jump",
-  ROTTEN_KEYS,
-];
 
 /** Starts the readers of a run, for some of its buckets. */
 export function startFeedReaders(host: FeedReaderHost, script: Script): FeedReader[] {
   const { feeds } = script.shape;
   if (feeds === undefined) return [];
   const buckets = [...host.cluster.config.buckets].flatMap(([name, { feed }]) => (feed ? name : []));
-  const mayExpire = mayCursorsExpire(script, host);
   return shuffled(host.random, buckets)
     .slice(0, READERS_MAX)
-    .map((bucket) => new FeedReader(host, bucket, feeds, mayExpire));
-}
-
-/** Whether a run gives a feed a reason to let a cursor expire. Kills, new disks and changes of the layout are none. */
-function mayCursorsExpire({ shape, swarm }: Script, { cluster, clocksOffMs }: FeedReaderHost): boolean {
-  const { feedKeptMs, feedBytesMax } = shape.limits;
-  const forgets = collectsWithinSeconds(shape) || feedKeptMs !== undefined || feedBytesMax !== undefined;
-  const areClocksWrong = clocksOffMs >= cluster.config.limits.clockSkewMsMax;
-  return forgets || areClocksWrong || swarm.some((kind) => EXPIRING_KINDS.includes(kind));
+    .map((bucket) => new FeedReader(host, bucket, feeds));
 }
 
 export class FeedReader {
@@ -83,14 +57,11 @@ export class FeedReader {
   /** The first members that have not heard of the feed yet. Each ends the cursors that were taken before it does. */
   private unaware: readonly NodeId[];
   private lastUnawareMs = 0;
-  /** Whether the cursor was taken before some node heard of the feed, which may end it. */
-  private wasTakenEarly = false;
 
   constructor(
     private readonly host: FeedReaderHost,
     private readonly bucket: string,
     private readonly habits: FeedReading,
-    private readonly mayExpire: boolean,
   ) {
     this.prefix = happens(host.random, 0.2) ? utf8(bucket.startsWith("row") ? "row 1" : "key 1") : NO_BYTES;
     this.unaware = host.cluster.members;
@@ -99,8 +70,7 @@ export class FeedReader {
 
   /** A new disk has heard of the feed only now, and has rows already. That may end the cursor. */
   onRowsBeforeFeed(): void {
-    this.wasTakenEarly = true;
-    this.lastUnawareMs = this.host.cluster.clock.nowMs();
+    this.lastUnawareMs = this.host.cluster.clock.wallMs();
   }
 
   /** From now on the reader keeps up. */
@@ -116,6 +86,7 @@ export class FeedReader {
     for (const cell of mirror.all) {
       const read = { bucket, ...cell, level: "QUORUM", deadlineMs: DEADLINE_MS, hedge, readRepair: true } as const;
       const outcome = cluster.read(cluster.members[0] as NodeId, read);
+      if (outcome.ok) this.host.checks.count("feedMirror");
       const wrong = outcome.ok ? mirror.differenceFrom(cell, outcome.view) : outcome.failure.detail;
       if (wrong !== undefined) return wrong;
     }
@@ -136,7 +107,7 @@ export class FeedReader {
 
   private forgetAwareNodes(): void {
     const { cluster } = this.host;
-    if (this.unaware.length > 0) this.lastUnawareMs = cluster.clock.nowMs();
+    if (this.unaware.length > 0) this.lastUnawareMs = cluster.clock.wallMs();
     this.unaware = this.unaware.filter((node) => !this.isAware(node));
   }
 
@@ -201,8 +172,8 @@ export class FeedReader {
     if (this.mirror === undefined) {
       this.mirror = new FeedMirror(this.host, this.bucket, this.prefix);
       this.unlisted = this.mirror.listed;
-      this.wasTakenEarly = this.unaware.length > 0 || this.lacksEarlyHorizon(next);
     } else {
+      this.host.checks.count("feedCursor");
       for (const change of changes) this.mirror.apply(change);
       if (changes.some(({ kind }) => kind === "clear")) noted.add(CLEAR_DELIVERED);
       if (markMs > this.markMs) this.mirror.onMark(markMs);
@@ -216,19 +187,10 @@ export class FeedReader {
     this.next(isAway ? between(random, 0, this.habits.awayMsMax) : between(random, 0, hasMore ? 2 : 100));
   }
 
-  /**
-   * Whether a first cursor lacks a node, and is so close to the start of the feed that clocks cannot tell whether that
-   * node had heard of the feed by then.
-   */
-  private lacksEarlyHorizon(first: string): boolean {
-    const { cluster } = this.host;
-    const isEarly = cluster.clock.nowMs() - this.lastUnawareMs <= skewMsMax(cluster.config.limits);
-    return isEarly && (cursorIn(this.bucket, first)?.places.length ?? 0) < cluster.members.length;
-  }
-
   private onRefused({ kind, detail }: { kind: string; detail: string }): void {
-    const hasReason = kind === "cursor-expired" && (this.mayExpire || this.wasTakenEarly);
-    if (!hasReason) this.fail(`a reader was refused without a reason (${detail})`);
+    const cursor = kind === "cursor-expired" ? cursorIn(this.bucket, this.cursor ?? "") : undefined;
+    const hasReason = cursor !== undefined && mayExpire(this.host, cursor, detail, this.lastUnawareMs);
+    if (this.host.checks.count("feedCursor", hasReason)) this.fail(`a reader was refused without a reason (${detail})`);
     this.host.noted.add(CURSOR_EXPIRED);
     this.mirror = undefined;
     this.cursor = undefined;

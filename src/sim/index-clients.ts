@@ -2,6 +2,7 @@
  * Clients of a bucket with a secondary index. They write values `{ n }` at QUORUM, one write of a key at a time, and query
  * ranges of `n` page by page. checkers/index-queries.ts judges the answers.
  */
+
 import { altered, type FeatureChange, withDeclaredFeatures } from "../core/cluster-log/alter.js";
 import type { BucketConfig, Hedge } from "../core/config/cluster.js";
 import type { Level } from "../core/config/limits.js";
@@ -9,12 +10,15 @@ import type { FindRequest, FoundItem } from "../core/coordinator/find.js";
 import { EMPTY_CONTEXT, joinContexts } from "../core/crdt/causal-context.js";
 import type { NodeId } from "../core/ports.js";
 import { firstTopology, type Topology } from "../core/ring/topology.js";
-import { utf8 } from "../util/bytes.js";
+import { textOf, utf8 } from "../util/bytes.js";
 import { below, between, happens, pick, type Random } from "../util/seeded-random.js";
 import { keyOf } from "./cells.js";
+import type { Checks } from "./checkers/checks.js";
 import { wrongEntryAt } from "./checkers/index-entries.js";
 import { type IndexedKey, type Query, settledKeys, wrongItems } from "./checkers/index-queries.js";
 import type { Owners } from "./checkers/owners.js";
+import type { RunTime } from "./checkers/registers.js";
+import type { LossHistory } from "./loss-history.js";
 import type { IndexedBucket } from "./script/script.js";
 import type { SimCluster } from "./sim-cluster.js";
 
@@ -50,10 +54,11 @@ interface IndexClientsHost {
   readonly cluster: SimCluster;
   readonly random: Random;
   readonly owners: Owners;
+  readonly losses: LossHistory;
   readonly hedge: Hedge;
   readonly violations: string[];
-  /** How far a node's clock may be off. */
-  readonly clocksOffMs: number;
+  readonly checks: Checks;
+  readonly clocks: RunTime;
   serves(node: NodeId): boolean;
   isAwake(node: NodeId): boolean;
   say(line: string): void;
@@ -114,6 +119,8 @@ export class IndexClients {
     const { cluster, hedge } = this.host;
     const wrong = cluster.members.map((node) => wrongEntryAt(cluster, node)).find((each) => each !== undefined);
     if (wrong !== undefined) return wrong;
+    this.host.checks.count("indexEntries");
+    for (const key of this.keys) if (key.isUnknown) this.findOutcome(key);
     const query = { from: 0, to: TERMS, isReverse: false, settled: settledKeys(this.keys) };
     const outcome = cluster.find(
       cluster.members[0] as NodeId,
@@ -122,6 +129,20 @@ export class IndexClients {
     if (!outcome.ok) return `last query: ${outcome.failure.kind}: ${outcome.failure.detail}`;
     if (outcome.next === undefined) this.check("last query", query, outcome.items);
     return undefined;
+  }
+
+  /** Once all replicas are equal, a read tells whether a write without an answer has happened. */
+  private findOutcome(key: IndexedKey): void {
+    const { cluster, hedge } = this.host;
+    const asked = { bucket: BUCKET, level: "ALL", deadlineMs: DEADLINE_MS, hedge, readRepair: true } as const;
+    const outcome = cluster.read(cluster.members[0] as NodeId, { ...asked, key: key.key, sort: key.sort });
+    if (!outcome.ok) return;
+    const shown = outcome.view.contents.map(({ value }) => textOf(value));
+    const found = [key.values, key.attempted].find(
+      (values) => values.length === shown.length && values.every(({ text }) => shown.includes(text)),
+    );
+    key.values = found ?? key.values;
+    key.isUnknown = found === undefined;
   }
 
   private tick(): void {
@@ -166,7 +187,9 @@ export class IndexClients {
     const op = isDelete ? ({ kind: "delete" } as const) : put;
     const context = isSibling || kind === "agreed" ? EMPTY_CONTEXT : key.context;
     const address = { bucket: BUCKET, key: key.key, sort: key.sort };
+    const begunMs = cluster.clock.wallMs();
     key.writes++;
+    key.attempted = [...(isSibling ? key.values : []), ...(isDelete ? [] : [{ text, n, expiresAtMs }])];
     key.isBusy = true;
     this.writing.set(key, node);
     cluster.member(node).write({ ...address, op, context, level: "QUORUM", deadlineMs: DEADLINE_MS }, (outcome) => {
@@ -175,7 +198,8 @@ export class IndexClients {
       this.writing.delete(key);
       key.isBusy = false;
       if (!outcome.ok) return;
-      key.values = [...(isSibling ? key.values : []), ...(isDelete ? [] : [{ text, n, expiresAtMs }])];
+      this.host.losses.onAcknowledged(key.number, begunMs);
+      key.values = key.attempted;
       key.context = joinContexts(key.context, outcome.context);
     });
   }
@@ -183,6 +207,7 @@ export class IndexClients {
   private giveUp(key: IndexedKey): void {
     this.writing.delete(key);
     key.isUnknown = true;
+    key.isBusy = false;
     this.addKey();
   }
 
@@ -197,7 +222,15 @@ export class IndexClients {
       key: keyOf(number),
       sort: isCell ? utf8(sort) : undefined,
     };
-    this.keys.push({ ...address, values: [], context: EMPTY_CONTEXT, writes: 0, isBusy: false, isUnknown: false });
+    this.keys.push({
+      ...address,
+      values: [],
+      attempted: [],
+      context: EMPTY_CONTEXT,
+      writes: 0,
+      isBusy: false,
+      isUnknown: false,
+    });
   }
 
   private query(node: NodeId): void {
@@ -234,9 +267,9 @@ export class IndexClients {
   }
 
   private check(name: string, query: Query, items: readonly FoundItem[]): void {
-    const { cluster, clocksOffMs, violations } = this.host;
+    const { clocks, checks, violations } = this.host;
     this.host.say(`${name}: ${items.length} items from ${query.from} to ${query.to}`);
-    const wrong = wrongItems(query, items, cluster.clock.wallMs() + clocksOffMs);
+    const wrong = wrongItems(query, items, clocks.latestStampMs(clocks.nowMs()), checks);
     if (wrong !== undefined) violations.push(`${name}: ${wrong}`);
   }
 }

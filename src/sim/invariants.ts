@@ -3,33 +3,16 @@
  * that all replicas are equal (`whyDiverged`) within the time that the script allows (`convergeMsMax`).
  */
 
+import { DEFAULT_LIMITS } from "../core/config/limits.js";
 import { latticesOf } from "../core/node/buckets.js";
 import { type NodeId, type Row, StorageDamage } from "../core/ports.js";
 import { ALL_ROWS, bucketOfRow, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
 import { type Layout, ownersIn } from "../core/ring/layout.js";
 import { bytesToMapKey, equalBytes } from "../util/bytes.js";
 import { AGREED_BUCKET } from "./cells.js";
-import { LOSING_KINDS } from "./script/draw-faults.js";
-import type { Script, Shape } from "./script/script.js";
-import { collectsWithinSeconds, deadRow } from "./script/short-limits.js";
+import type { Shape } from "./script/script.js";
+import { deadRow } from "./script/short-limits.js";
 import type { SimCluster } from "./sim-cluster.js";
-
-/** How far a clock drifts in the longest run, including the time after its faults. */
-const CLOCK_DRIFT_MS = 200;
-
-/** How far a clock may be off, including all jumps. */
-export function clocksOffMs(script: Script): number {
-  const offsetsMs = script.shape.clocks.map(({ offsetMs }) => Math.abs(offsetMs));
-  return Math.max(0, ...offsetsMs) + jumpsMs(script) + CLOCK_DRIFT_MS;
-}
-
-/** The sum of all clock jumps. */
-export function jumpsMs({ steps }: Script): number {
-  return steps.reduce(
-    (sum, { deed }) => sum + ("fault" in deed && deed.fault.kind === "jump" ? Math.abs(deed.fault.byMs) : 0),
-    0,
-  );
-}
 
 /**
  * The first row, in hexadecimal, that its owners do not all store byte for byte; undefined if there is none. Used for
@@ -189,20 +172,12 @@ function wrongTree(cluster: SimCluster): string | undefined {
   return undefined;
 }
 
-/**
- * Whether every hint was delivered: none was lost with a disk, and none was dropped because of a limit, its age, or a
- * wrong clock.
- */
-export function keptAllHints(cluster: SimCluster, script: Script): boolean {
-  const { shape, swarm } = script;
-  const { hintRowsMax, hintBytesMax, hintAgeMsMax } = shape.limits;
-  const isBounded = [hintRowsMax, hintBytesMax, hintAgeMsMax].some((limit) => limit !== undefined);
-  const isLong = cluster.clock.nowMs() > cluster.config.limits.hintAgeMsMax;
-  const isWrong = jumpsMs(script) >= cluster.config.limits.clockSkewMsMax;
-  const mayBeGivenUp = isBounded || isLong || isWrong || collectsWithinSeconds(shape);
-  const lost = ["murmur_hints_expired_total", "murmur_hints_dropped_total"] as const;
-  const isLost = cluster.ids.some((node) => lost.some((name) => cluster.meter(node).sum(name) > 0));
-  return !(mayBeGivenUp && isLost) && !swarm.some((kind) => LOSING_KINDS.includes(kind));
+/** Whether a node may have a reason to drop a hint: a small limit, the hint's age, or a clock that was this far off. */
+export function mayDropHints({ config: { limits }, clock }: SimCluster, clocksOffMs: number): boolean {
+  const isBounded =
+    limits.hintRowsMax < DEFAULT_LIMITS.hintRowsMax || limits.hintBytesMax < DEFAULT_LIMITS.hintBytesMax;
+  const isOld = clock.nowMs() + 2 * clocksOffMs > Math.min(limits.hintAgeMsMax, limits.carrierAgeMaxMs);
+  return isBounded || isOld || clocksOffMs >= limits.clockSkewMsMax;
 }
 
 /**

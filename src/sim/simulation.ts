@@ -13,6 +13,7 @@ import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
 import { AGREED_BUCKET, addressOf, BUCKET, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
 import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
+import type { CheckCounts } from "./checkers/checks.js";
 import { ClearChecker } from "./checkers/clears.js";
 import { ClusterLogChecker } from "./checkers/cluster-log.js";
 import { Owners } from "./checkers/owners.js";
@@ -22,15 +23,12 @@ import { Faults } from "./faults.js";
 import { type FeedReader, startFeedReaders } from "./feed-reader.js";
 import { IndexClients, indexedBuckets } from "./index-clients.js";
 import {
-  clocksOffMs,
   convergeMsMax,
   deadRowOf,
   forgetTimesMax,
   hasLoneDamage,
   isDoubt,
   isRemoval,
-  jumpsMs,
-  keptAllHints,
   overBound,
   whyDiverged,
 } from "./invariants.js";
@@ -38,7 +36,6 @@ import { LeaderAmbush } from "./leader-ambush.js";
 import { Operator } from "./operator.js";
 import { probesOf } from "./probes.js";
 import { SimRandom } from "./random.js";
-import { LOSING_KINDS, ROTTEN_KEYS } from "./script/draw-faults.js";
 import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
 import { type Fault, faultText, type IndexedBucket, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
@@ -57,6 +54,8 @@ export interface RunResult {
   readonly faults: Readonly<Record<string, number>>;
   /** The probes that this run hit (probes.ts). */
   readonly probes: readonly string[];
+  /** How often each check was made and excused (checkers/checks.ts). */
+  readonly checks: CheckCounts;
   readonly failure?: string;
 }
 
@@ -96,8 +95,6 @@ class Simulation {
   private readonly noted = new Set<string>();
   private readonly faults: Faults;
   private readonly workload: Workload;
-  /** Whether clocks jump so far that a node's clock may go back. */
-  private readonly clocksMayGoBack: boolean;
   private readonly keys: ReadonlySet<number>;
   private readonly modelledKeys: ModelledKeys;
   private readonly rows: RowChecker;
@@ -123,41 +120,6 @@ class Simulation {
       onState: (node, state) => this.logChecker.onState(node, state, this.cluster.member(node).clusterLog?.leader),
       onFatal: (node, message) => this.onFatal(node, message),
     });
-    const losesCopies = script.swarm.some((kind) => LOSING_KINDS.includes(kind));
-    const isNumberOpen = hasOtherReplications(script);
-    // If the replication names no datacenters, a key that moves may get another number of owners in each.
-    const isSpreadKnown = shape.spares === undefined || (typeof shape.replication !== "number" && !isNumberOpen);
-    const spreadOf = isSpreadKnown ? (key: number) => datacentersOf(this.cluster, key) : undefined;
-    this.owners = new Owners(shape.replication, losesCopies, spreadOf);
-    this.owners.isNumberOpen = isNumberOpen;
-    // An owner that lost a key to a flipped bit answers "absent" and does not know better.
-    this.owners.blind = script.swarm.includes(ROTTEN_KEYS) ? 1 : 0;
-    const nowMs = () => this.cluster.clock.wallMs();
-    const { limits } = this.cluster.config;
-    const time = { nowMs, clocksOffMs: clocksOffMs(script) };
-    const forgets = (atMs: number) => collectsWithinSeconds(shape) && nowMs() - atMs >= limits.carrierAgeMaxMs;
-    this.checker = new Checker(this.owners, forgets, time);
-    const { owners, noted } = this;
-    const { violations } = this.checker;
-    const models = modelsOf({ ...limits, ...time, owners, violations, noted });
-    this.logChecker = new ClusterLogChecker(violations, noted);
-    this.rows = new RowChecker(script, this.checker, models.counter, this.noted);
-    this.modelledKeys = new ModelledKeys(script, this.cluster, this.owners, models, LAST_DEADLINE_MS);
-    this.clocksMayGoBack = jumpsMs(script) >= this.cluster.config.limits.clockSkewMsMax;
-    this.workload = new Workload({
-      cluster: this.cluster,
-      checker: this.checker,
-      rows: this.rows,
-      clears: new ClearChecker(script, this.cluster, this.checker),
-      owners,
-      models,
-      noted,
-      hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
-      serves: (node) => this.serves(node),
-      judgeAt: (node) => (this.clocksMayGoBack ? undefined : `${node}/${this.cluster.startsOf(node)}`),
-      totalPausedMs: (node) => this.faults.totalPausedMs(node),
-      say: (line) => this.say(line),
-    });
     this.faults = new Faults(
       this.cluster,
       script.seed,
@@ -167,6 +129,38 @@ class Simulation {
         this.indexClients?.onGone(node);
       },
     );
+    const { clocks, losses } = this.faults;
+    const isNumberOpen = hasOtherReplications(script);
+    // If the replication names no datacenters, a key that moves may get another number of owners in each.
+    const isSpreadKnown = shape.spares === undefined || (typeof shape.replication !== "number" && !isNumberOpen);
+    const spreadOf = isSpreadKnown ? (key: number) => datacentersOf(this.cluster, key) : undefined;
+    this.owners = new Owners(shape.replication, losses, spreadOf);
+    const nowMs = () => this.cluster.clock.wallMs();
+    const { limits } = this.cluster.config;
+    const time = { nowMs, clocksOffMs: (sinceMs: number) => clocks.offMs(sinceMs) };
+    const forgets = (atMs: number) => collectsWithinSeconds(shape) && nowMs() - atMs >= limits.carrierAgeMaxMs;
+    this.checker = new Checker(this.owners, forgets, clocks);
+    const { owners, noted } = this;
+    const { violations, checks } = this.checker;
+    const models = modelsOf({ ...limits, ...time, owners, violations, checks, noted });
+    this.logChecker = new ClusterLogChecker(violations, noted);
+    this.rows = new RowChecker(script, this.checker, models.counter, this.noted);
+    this.modelledKeys = new ModelledKeys(script, this.cluster, this.owners, models, LAST_DEADLINE_MS);
+    this.workload = new Workload({
+      cluster: this.cluster,
+      checker: this.checker,
+      rows: this.rows,
+      clears: new ClearChecker(this.cluster, this.checker, clocks, losses),
+      owners,
+      losses,
+      models,
+      noted,
+      hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
+      serves: (node) => this.serves(node),
+      judgeAt: (node) => this.judgeAt(node),
+      totalPausedMs: (node) => this.faults.totalPausedMs(node),
+      say: (line) => this.say(line),
+    });
   }
 
   run(): RunResult {
@@ -179,6 +173,7 @@ class Simulation {
       operations: this.workload.tally,
       faults: Object.fromEntries([...this.faults.counts].sort()),
       probes: probesOf(this.cluster, this.workload.failures, this.faults.counts, this.noted),
+      checks: this.checker.checks.counts,
       ...(failure === undefined ? {} : { failure }),
     };
   }
@@ -203,7 +198,7 @@ class Simulation {
     for (const [index, step] of script.steps.entries()) {
       cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));
       this.apply(step);
-      const wrong = this.checker.violations[0] ?? (index % BOUNDS_EVERY === 0 ? overBound(cluster) : undefined);
+      const wrong = this.checker.violations[0] ?? (index % BOUNDS_EVERY === 0 ? this.overBound() : undefined);
       if (wrong !== undefined) return wrong;
     }
     return undefined;
@@ -217,8 +212,9 @@ class Simulation {
       random: new SimRandom(`${script.seed}/feeds`),
       hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
       violations: this.checker.violations,
-      clocksOffMs: clocksOffMs(script),
-      isHarmed: () => this.faults.harmed.size > 0,
+      checks: this.checker.checks,
+      clocks: this.faults.clocks,
+      losses: this.faults.losses,
       serves: (node: NodeId) => this.serves(node),
       say: (line: string) => this.say(line),
     };
@@ -234,13 +230,12 @@ class Simulation {
 
   private beginAgreedClients(): void {
     const { cluster, script, noted } = this;
-    const offMs = clocksOffMs(script);
     const host = {
       cluster,
       noted,
       random: new SimRandom(`${script.seed}/agreed`),
       violations: this.checker.violations,
-      clocksOffMs: () => offMs,
+      clocksOffMs: () => this.faults.clocks.offMs(0),
       serves: (node: NodeId) => this.serves(node),
       say: (line: string) => this.say(line),
     };
@@ -253,10 +248,12 @@ class Simulation {
     const host = {
       cluster,
       owners,
+      losses: this.faults.losses,
       random: new SimRandom(`${script.seed}/indexed`),
       hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
       violations: this.checker.violations,
-      clocksOffMs: clocksOffMs(script),
+      checks: this.checker.checks,
+      clocks: this.faults.clocks,
       serves: (node: NodeId) => this.serves(node),
       isAwake: (node: NodeId) => this.faults.isAwake(node),
       say: (line: string) => this.say(line),
@@ -270,13 +267,28 @@ class Simulation {
     return this.faults.serves(node) && this.cluster.member(node).ring.members.some(({ id }) => id === node);
   }
 
-  private apply({ deed }: Step): void {
+  /** A clock that has gone far back judges expiry anew. A request from before may have met both times. */
+  private judgeAt(node: NodeId): string | undefined {
+    const backMs = this.faults.clocks.wentFarBackMs(node);
+    if (this.cluster.clock.wallMs() - backMs <= LAST_DEADLINE_MS) return undefined;
+    return `${node}/${this.cluster.startsOf(node)}/${backMs}`;
+  }
+
+  private overBound(): string | undefined {
+    this.checker.checks.count("memory");
+    return overBound(this.cluster);
+  }
+
+  private apply(step: Step): void {
+    const { deed } = step;
+    this.faults.losses.look();
     if ("operation" in deed) this.workload.run(deed.operation);
     else if ("range" in deed) this.workload.run(deed.range);
     else if ("clear" in deed) this.workload.run(deed.clear);
     else if ("change" in deed) this.workload.run(deed.change);
     else if ("layout" in deed) {
       this.say(`OPERATOR ${JSON.stringify(deed.layout)}`);
+      this.owners.isNumberOpen ||= hasOtherReplications({ ...this.script, steps: [step] });
       this.operator?.order(deed.layout);
     } else this.inject(deed.fault, deed.drawnFor);
   }
@@ -295,6 +307,7 @@ class Simulation {
     this.say(`${node} says: ${sentence}`);
     if (isDoubt(sentence) && !this.faults.harmed.has(node))
       this.checker.violations.push(`${node} doubts its store, though nothing has happened to its disk (${sentence})`);
+    if (isDoubt(sentence)) this.faults.losses.onDisk(node, "doubtful");
     if (sentence === ROWS_BEFORE_FEED) for (const reader of this.feedReaders) reader.onRowsBeforeFeed();
     this.ambush?.onLogLine(node);
   }
@@ -309,6 +322,7 @@ class Simulation {
   private recover(): string | undefined {
     this.say("all faults end");
     this.faults.heal();
+    for (const node of this.cluster.ids) this.checker.checks.count("doubt", this.faults.harmed.has(node));
     for (const reader of this.feedReaders) reader.calmDown();
     this.agreedClients?.stop();
     this.indexClients?.stop();
@@ -321,6 +335,7 @@ class Simulation {
     const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable(LAST_DEADLINE_MS);
     const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
     if (unsettled !== undefined) return this.checker.violations[0] ?? unsettled;
+    if (cluster.topology.old.version !== cluster.layout.version) this.checker.checks.count("settled");
     this.scrubWhereBitsFlippedBack();
     const { step } = cluster.topology;
     const fromMs = cluster.clock.nowMs();
@@ -345,12 +360,15 @@ class Simulation {
       );
     // An order from the time of the faults may be committed only now. The times then count from the end of its change.
     if (wrong !== undefined) return cluster.topology.step === step ? wrong : this.converge();
+    this.checker.checks.count("converged");
+    this.checker.checks.count("writable");
+    if (forgetMs > 0) this.checker.checks.count("collected");
     this.say(`all replicas are equal after ${Math.round(cluster.clock.nowMs() - fromMs)} ms`);
     const wrongIndex = this.failureAfter(cluster.clock.nowMs(), INDEX_MS_MAX, () => this.indexClients?.whyWrong());
     const whyUnfinished = () => this.agreedClients?.whyUnfinished(LAST_DEADLINE_MS);
     const unfinished = this.failureAfter(cluster.clock.nowMs(), AGREED_MS_MAX + forgetMs, whyUnfinished);
     const wrongMirror = this.wrongMirror();
-    return this.checker.violations[0] ?? wrongIndex ?? unfinished ?? wrongMirror ?? overBound(cluster);
+    return this.checker.violations[0] ?? wrongIndex ?? unfinished ?? wrongMirror ?? this.overBound();
   }
 
   /** Waits until the mirror of each feed has what reads find. Returns the difference that stays, if any. */
@@ -377,6 +395,7 @@ class Simulation {
     const { cluster } = this;
     const check = () => {
       const beganMs = cluster.clock.nowMs();
+      this.faults.losses.look();
       const wrong = wrongOf();
       // Reading every key, one after the other and from afar, takes seconds.
       this.checkingMs += cluster.clock.nowMs() - beganMs;
@@ -394,10 +413,10 @@ class Simulation {
   private whyNotConverged(): string | undefined {
     const [unanswered] = this.workload.unanswered;
     const wrong = unanswered === undefined ? whyDiverged(this.cluster) : `${unanswered}: not answered`;
-    const { swarm, shape } = this.script;
+    const { shape } = this.script;
     // Damage is repaired when it is found, by the scrubber or, if there is none, by reading every key here.
     const isFound = scrubsSoon(shape) && !hasLoneDamage(this.cluster);
-    if (wrong !== undefined && swarm.includes("damage") && !isFound) this.readAll();
+    if (wrong !== undefined && this.faults.counts.has("damage") && !isFound) this.readAll();
     return wrong;
   }
 
@@ -408,12 +427,8 @@ class Simulation {
 
   /** Reads and writes every key. Returns the first wrong answer, if any. */
   private wrongAnswer(): string | undefined {
-    this.owners.blind = 0;
     this.owners.isNumberOpen = false;
-    if (keptAllHints(this.cluster, this.script)) {
-      this.checker.onHintsDelivered();
-      this.owners.areHintsDelivered = true;
-    }
+    this.owners.areHintsDelivered = true;
     return this.readAll() ?? this.writeAll() ?? this.readAll();
   }
 

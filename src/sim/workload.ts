@@ -20,6 +20,7 @@ import type { Owners } from "./checkers/owners.js";
 import type { Checker, Ticket } from "./checkers/registers.js";
 import { type PageAsked, type RowChecker, requestOf } from "./checkers/row-checker.js";
 import { ClientClocks } from "./client-clocks.js";
+import type { LossHistory } from "./loss-history.js";
 import type { Change, Clearing, Operation, RangeReading, UpdatedType } from "./script/script.js";
 import type { SimCluster } from "./sim-cluster.js";
 import { type Outcome, okText } from "./trace.js";
@@ -38,12 +39,13 @@ interface WorkloadHost {
   readonly rows: RowChecker;
   readonly clears: ClearChecker;
   readonly owners: Owners;
+  readonly losses: LossHistory;
   readonly models: Readonly<Record<UpdatedType, Model>>;
   /** Probes that no metric counts. */
   readonly noted: Set<string>;
   readonly hedge: Hedge;
   serves(node: NodeId): boolean;
-  /** The process that decides what has expired at a node; undefined if its clock may go back too far. */
+  /** The process that decides what has expired at a node; undefined if its clock has just gone far back. */
   judgeAt(node: NodeId): string | undefined;
   /** How long a node has been paused so far. */
   totalPausedMs(node: NodeId): number;
@@ -158,16 +160,16 @@ export class Workload {
     // Half of the clients delete only what they have read, the others whatever is there.
     const takesLatest = op.kind !== "delete" || seen === undefined || operation.client % 2 === 0;
     const isLasting = value !== undefined && operation.ttlMs === undefined;
-    const vanishing = isLasting ? undefined : checker.onVanish(operation.key, nowMs, takesLatest ? undefined : seen);
+    const vanishing = isLasting
+      ? undefined
+      : checker.onVanish(operation.key, nowMs, takesLatest ? undefined : seen, expiryOf(op));
     const request = { ...addressOf(operation.key), op, context, takesLatest, attempt, level, deadlineMs };
     const done = this.expect(operation, ticket.name, node, tryNumber);
-    const onPut =
-      op.kind === "put" && tryNumber === 0 ? this.host.clears.beginPut(operation.key, ticket.name, node) : undefined;
     const member = cluster.member(node);
     member.write(request, (outcome) => {
       this.clocks.onAnswer(operation.client, member.clockForClient(attempt, !outcome.ok));
       if (outcome.ok) {
-        onPut?.(lastStampOf(outcome.context));
+        if (op.kind === "put") this.host.clears.onPut(ticket, node, attempt, lastStampOf(outcome.context) as Stamp);
         if (takesLatest) checker.onWritten(ticket, value, outcome.context, context);
         else checker.onTaken(ticket, outcome.context, context);
         this.see(operation, outcome.context);
@@ -192,7 +194,8 @@ export class Workload {
       const node = this.nodeFor(operation.node);
       const attempt = { begunUs, repeatedMs: undefined };
       // It may write the value once more, which then expires under the new stamp.
-      if (operation.ttlMs !== undefined) checker.onVanish(operation.key, cluster.clock.wallMs());
+      if (operation.ttlMs !== undefined)
+        checker.onVanish(operation.key, cluster.clock.wallMs(), undefined, expiryOf(request.op));
       if (node !== undefined) cluster.member(node).write({ ...request, attempt }, () => {});
     });
   }
@@ -311,12 +314,15 @@ export class Workload {
   /** Registers an operation and returns its callback, which must be called exactly once unless the node dies first. */
   private expect(operation: AnyRequest, name: string, node: NodeId, tryNumber: number): (outcome: Outcome) => void {
     const { checker, cluster } = this.host;
+    const begunMs = cluster.clock.wallMs();
     const runningMs = () => cluster.clock.nowMs() - this.host.totalPausedMs(node);
     const dueMs = runningMs() + operation.deadlineMs * (1 + DRIFT_MAX) + SLACK_MS;
     const finish = (result: string, count: keyof Tally) => {
+      checker.checks.count("deadline");
       if (!this.pending.delete(pending)) checker.violations.push(`${name}: answered twice, or after its node's death`);
       if (runningMs() > dueMs)
         checker.violations.push(`${name}: answered ${Math.round(runningMs() - dueMs)} ms too late`);
+      if (count === "acknowledged") this.host.losses.onAcknowledged(operation.key, begunMs);
       this.tally[count]++;
       this.host.say(`${name}: ${result}`);
     };
@@ -361,6 +367,10 @@ export class Workload {
     }
     return undefined;
   }
+}
+
+function expiryOf(op: Op): number | undefined {
+  return op.kind === "put" ? op.expiresAtMs : undefined;
 }
 
 function boundsOf({ from, to }: RangeReading | Clearing): Pick<PageAsked, "from" | "to"> {

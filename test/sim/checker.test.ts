@@ -15,7 +15,7 @@ const KEY = 1;
 
 /** Whether the checker reports a read that sees no earlier write. */
 function isWrong(wrote: readonly [Level, string], reads: readonly [Level, string]): boolean {
-  const checker = new Checker(new Owners({ dc1: 3, dc2: 3 }, false, () => OWNERS));
+  const checker = new Checker(new Owners({ dc1: 3, dc2: 3 }, undefined, () => OWNERS));
   const stale = { timeUs: 1, actor: 1n };
   const written = { timeUs: 2, actor: 1n };
   for (const [value, stamp, level, at] of [
@@ -57,7 +57,7 @@ for (const [wrote, reads, mustSee] of TABLE) {
 }
 
 test("a value that has expired by one clock does not come back in a later read by the same clock", () => {
-  const checker = new Checker(new Owners(3, false));
+  const checker = new Checker(new Owners(3));
   const context = contextUpTo({ timeUs: 2, actor: 1n });
   const contents = [{ contentType: "", value: utf8("written"), expiresAtMs: undefined }];
   const ticket = checker.begin(KEY, "put", "QUORUM");
@@ -76,7 +76,12 @@ test("a value that has expired by one clock does not come back in a later read b
 test("a delete may be answered with the stamp of a put only if that value may have expired", () => {
   const violationsOf = (deletedMs: number) => {
     let nowMs = 0;
-    const checker = new Checker(new Owners(3, false), undefined, { nowMs: () => nowMs, clocksOffMs: 0 });
+    const checker = new Checker(new Owners(3), undefined, {
+      nowMs: () => nowMs,
+      offMs: () => 0,
+      latestStampMs: (atMs) => atMs,
+      mayHideDelay: () => false,
+    });
     const context = contextUpTo({ timeUs: 2, actor: 1n });
     const put = checker.begin(KEY, "put", "QUORUM");
     checker.onAttempt(KEY, "written", 100);

@@ -1,10 +1,12 @@
 /** The models of siblings, counters, sets, maps and rows: what a read must, may and must not return. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Level } from "../../src/core/config/limits.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
 import { cellOf, counterCellOf } from "../../src/sim/cells.js";
 import { type Models, modelsOf } from "../../src/sim/checkers/all-models.js";
+import { Checks } from "../../src/sim/checkers/checks.js";
 import { CounterModel } from "../../src/sim/checkers/counter-model.js";
 import type { Attempt, ClientOperation } from "../../src/sim/checkers/model.js";
 import { Owners } from "../../src/sim/checkers/owners.js";
@@ -38,14 +40,15 @@ class Clients {
 
   constructor(
     private readonly type: UpdatedType,
-    private readonly owners = new Owners(3, false),
+    private readonly owners = new Owners(3),
   ) {
     this.models = modelsOf({
       owners,
       violations: this.violations,
       noted: this.noted,
       nowMs: () => this.nowMs,
-      clocksOffMs: 10,
+      checks: new Checks(),
+      clocksOffMs: () => 10,
       idKeptMs: 3000,
       carrierAgeMaxMs: 1000,
     });
@@ -275,7 +278,7 @@ test("a read never has half an edit of a map, and the map's counters follow the 
 
 /** A row of three cells, in the order of their sort keys 0, 1 and 2. */
 class RowClients {
-  readonly checker = new Checker(new Owners(3, false));
+  readonly checker = new Checker(new Owners(3));
   private readonly rows: RowChecker;
   private readonly counters: CounterModel;
   private timeUs = 0;
@@ -290,7 +293,8 @@ class RowClients {
       violations,
       noted: new Set(),
       nowMs: () => 0,
-      clocksOffMs: 0,
+      checks: new Checks(),
+      clocksOffMs: () => 0,
       idKeptMs: 3000,
       carrierAgeMaxMs: 1000,
     });
@@ -442,7 +446,7 @@ test("a retried change with an id may be answered by an owner that knows of its 
 /** Three owners in each of two datacenters. */
 function twoDatacenters(): Owners {
   const owners = { east: 3, west: 3 };
-  return new Owners(owners, false, () => new Map(Object.entries(owners)));
+  return new Owners(owners, undefined, () => new Map(Object.entries(owners)));
 }
 
 test("a replaced sibling with an id may be read where it has another stamp, until both stamps have met", () => {

@@ -1,23 +1,21 @@
-/** A hundred seeds: none fails, every probe is hit, and a seed repeats. Among them are seeds that once failed. */
+/** A hundred seeds, half of which change the layout: none fails, every check is made, and every probe is hit. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Checks } from "../../src/sim/checkers/checks.js";
 import { PROBES } from "../../src/sim/probes.js";
-import type { RunResult } from "../../src/sim/simulation.js";
+import { drawScript } from "../../src/sim/script/draw.js";
+import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
+import { type RunResult, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
 
-/**
- * These seeds have found bugs. A change of the simulator changes what a seed draws; then each needs a test of its own.
- * - 15: an old copy of a counter came back after its tombstone was collected, with later additions.
- * - 28: nine nodes did not converge within their ten seconds.
- * - 47: a stamp waited for ever, because its durable bound was always behind the time.
- */
 const SEEDS = 100;
-const REPEATED = 10;
+const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed"];
 
-async function runsOf(seeds: number): Promise<RunResult[]> {
-  const { code, stdout, stderr } = await murmur(["simulate", "--seeds", String(seeds), "--once", "--json"]);
+async function runsOf(first: number, seeds: number): Promise<RunResult[]> {
+  const words = ["simulate", "--seed", String(first), "--seeds", String(seeds), "--once", "--json"];
+  const { code, stdout, stderr } = await murmur(words);
   assert.equal(code, 0, stderr);
   assert.match(stderr, /each seed run once/);
   const lines = stdout.trim().split("\n");
@@ -25,12 +23,12 @@ async function runsOf(seeds: number): Promise<RunResult[]> {
   return lines.map((line) => JSON.parse(line));
 }
 
-test(`${SEEDS} seeds pass and hit every probe, and the first ones repeat in other threads`, async () => {
-  const runs = await runsOf(SEEDS);
+test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth repeats in another thread`, async () => {
+  const runs = [...(await runsOf(1, SEEDS / 2)), ...(await runsOf(LAYOUT_SEEDS_FROM, SEEDS / 2))];
+  const checks = new Checks();
+  for (const run of runs) checks.add(run.checks);
   const hit = new Set(runs.flatMap(({ probes }) => probes));
-  assert.deepEqual(
-    PROBES.filter((probe) => !hit.has(probe) && !RARE.includes(probe)),
-    [],
-  );
-  assert.deepEqual(await runsOf(REPEATED), runs.slice(0, REPEATED));
+  const neverHit = PROBES.filter((probe) => !hit.has(probe) && !RARE.includes(probe));
+  assert.deepEqual({ neverMade: checks.neverMade, neverHit }, { neverMade: [], neverHit: [] });
+  for (const run of runs) if (run.seed % REPEATED_EVERY === 0) assert.deepEqual(simulate(drawScript(run.seed)), run);
 });

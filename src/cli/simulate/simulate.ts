@@ -8,6 +8,7 @@
 import { availableParallelism } from "node:os";
 import { setFlagsFromString } from "node:v8";
 import { Worker } from "node:worker_threads";
+import { Checks } from "../../sim/checkers/checks.js";
 import { PROBES } from "../../sim/probes.js";
 import { drawScript } from "../../sim/script/draw.js";
 import type { Script } from "../../sim/script/script.js";
@@ -134,7 +135,7 @@ function wholeNumber(name: string, text: string, least: number): number {
 /** With fewer seeds, most rare paths are missed by chance, so they are not listed. */
 const RUNS_FOR_MISSED_MIN = 100;
 
-/** Sums up many runs: operations, faults, and the rare paths that were taken or missed. */
+/** Sums up many runs: operations, faults, checks, and the rare paths that were taken or missed. */
 class SimulationSummary {
   runs = 0;
   failures = 0;
@@ -142,6 +143,7 @@ class SimulationSummary {
   private readonly operations = new Map<string, number>();
   private readonly faults = new Map<string, number>();
   private readonly probes = new Map<string, number>();
+  private readonly checks = new Checks();
 
   add(result: RunResult): void {
     this.runs++;
@@ -149,6 +151,7 @@ class SimulationSummary {
     this.simulatedMs += result.simulatedMs;
     for (const [kind, count] of Object.entries(result.operations)) addTo(this.operations, kind, count);
     for (const [kind, count] of Object.entries(result.faults)) addTo(this.faults, kind, count);
+    this.checks.add(result.checks);
     for (const probe of result.probes) addTo(this.probes, probe, 1);
   }
 
@@ -171,14 +174,23 @@ class SimulationSummary {
         ? `; with 95 % confidence fewer than ${(300 / this.runs).toPrecision(2)} % of all seeds fail`
         : "";
     const missed = PROBES.filter((probe) => !this.probes.has(probe));
+    const checks = this.checks.all.map(({ promise, made, excused }) => [
+      `  ${promise}`,
+      grouped(made),
+      grouped(excused),
+    ]);
     return [
       `${this.line}${bound}`,
       section("operations", this.operations),
       section("faults", this.faults),
+      table([["checks", "made", "excused"], ...checks], [1, 2]),
       section("rare paths, and the number of seeds that took them", this.probes),
       ...(this.runs < RUNS_FOR_MISSED_MIN
         ? []
-        : [`never taken: ${missed.join("; ") || "none, every rare path was taken"}`]),
+        : [
+            `never taken: ${missed.join("; ") || "none, every rare path was taken"}`,
+            `never made: ${this.checks.neverMade.join("; ") || "none, every check was made"}`,
+          ]),
     ].join("\n\n");
   }
 }

@@ -8,42 +8,35 @@
 
 import type { Level } from "../../core/config/limits.js";
 import type { WriteOutcome } from "../../core/coordinator/coordinator.js";
+import type { Attempt } from "../../core/coordinator/repeated-write.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
 import { compareStamps, type Stamp } from "../../core/crdt/stamp.js";
 import type { NodeId } from "../../core/ports.js";
-import { jumpsMs } from "../invariants.js";
-import { LOSING_KINDS } from "../script/draw-faults.js";
-import type { Script } from "../script/script.js";
+import { skewMsMax } from "../../core/replica/entry-age.js";
+import { type ClockHistory, PRECISION_MS } from "../clock-history.js";
+import type { LossHistory } from "../loss-history.js";
 import type { SimCluster } from "../sim-cluster.js";
-import type { Checker } from "./registers.js";
+import type { Checker, Ticket } from "./registers.js";
 
 /** An acknowledged clear. */
 interface Cleared {
   readonly cells: readonly number[];
   readonly stamp: Stamp;
-  /** The members whose clocks the clear had to wait for. */
-  readonly awaited: readonly NodeId[];
+  readonly begunMs: number;
+  readonly endedMs: number;
+  /** For each member, by how much its clock was further behind than the clear's node knew. */
+  readonly unknownLagsMs: ReadonlyMap<NodeId, number>;
 }
 
 export class ClearChecker {
   private readonly acknowledged: Cleared[] = [];
-  /** Whether clocks differ so much that some stamps may not be trusted. A clear does not cover those. */
-  private readonly hasInsaneStamps: boolean;
-  /** Whether a node may forget that it has raised its clock, or its wall clock may go back. */
-  private readonly mayFallBehind: boolean;
-  private readonly areClocksExact: boolean;
 
   constructor(
-    script: Script,
     private readonly cluster: SimCluster,
     private readonly checker: Checker,
-  ) {
-    const offsetsMs = script.shape.clocks.map(({ offsetMs }) => offsetMs);
-    const spreadMs = Math.max(...offsetsMs) - Math.min(...offsetsMs) + jumpsMs(script);
-    this.hasInsaneStamps = spreadMs > cluster.config.limits.clockSkewMsMax / 2;
-    this.mayFallBehind = jumpsMs(script) > 0 || script.swarm.some((kind) => LOSING_KINDS.includes(kind));
-    this.areClocksExact = script.shape.clocks.every(({ offsetMs, driftPpm }) => offsetMs === 0 && driftPpm === 0);
-  }
+    private readonly clocks: ClockHistory,
+    private readonly losses: LossHistory,
+  ) {}
 
   /** Begins a clear of these cells through a node. The result is to be called with the outcome. */
   begin(cells: readonly number[], name: string, node: NodeId, level: Level): (outcome: WriteOutcome) => void {
@@ -57,33 +50,56 @@ export class ClearChecker {
       before: checker.begin(cell, `${name} cell ${cell}`, asked, datacenter),
       vanishing: checker.onVanish(cell, cluster.clock.wallMs()),
     }));
-    // A node takes a clock that it has never measured for right.
-    const isKnown = (other: NodeId) => this.areClocksExact || member.opinionOf(other).clockOffsetMs !== undefined;
-    const awaited = member.ring.members.map(({ id }) => id).filter(isKnown);
+    const begunMs = cluster.clock.wallMs();
+    const lagsMs = member.ring.members.map(({ id }) => [id, this.unknownLagMs(node, id)] as const);
     return (outcome) => {
       const stamp = outcome.ok ? lastStampOf(outcome.context) : undefined;
-      if (stamp !== undefined) this.acknowledged.push({ cells, stamp, awaited });
+      if (stamp !== undefined) {
+        const unknownLagsMs = new Map(lagsMs.map(([id, lagMs]) => [id, Math.max(lagMs, this.unknownLagMs(node, id))]));
+        this.acknowledged.push({ cells, stamp, begunMs, endedMs: cluster.clock.wallMs(), unknownLagsMs });
+      }
+      const trustedUs = (begunMs - this.clocks.offMs(begunMs) + skewMsMax(cluster.config.limits)) * 1000;
       for (const { ticket, before, vanishing } of begun) {
         if (stamp !== undefined) {
           vanishing.stamp = stamp;
-          checker.onCleared(ticket, stamp, this.hasInsaneStamps ? undefined : before);
+          checker.onCleared(ticket, stamp, before, trustedUs);
         } else if (outcome.ok || !outcome.failure.mayHaveApplied) checker.onRefused(ticket.key, undefined, vanishing);
       }
     };
   }
 
-  /** Begins a put of a cell through a node. The result is to be called with the stamp of the acknowledged put. */
-  beginPut(cell: number, name: string, node: NodeId): (stamp: Stamp | undefined) => void {
-    const earlier = this.acknowledged.filter(({ cells, awaited }) => cells.includes(cell) && awaited.includes(node));
-    return (stamp) => {
-      if (stamp === undefined || earlier.length === 0 || this.mayFallBehind || this.hasInsaneStamps) return;
-      // A put that was repeated, or seems late, has the time of its client and not that of the node.
-      if (BigInt(`0x${this.cluster.member(node).describe().incarnation}`) !== stamp.actor) return;
-      // Nodes measure each other's clocks over the network, which may be slower in one direction.
-      const errorUs = this.areClocksExact ? 0 : this.cluster.config.limits.pingIntervalMs * 1000;
-      const atBest = { ...stamp, timeUs: stamp.timeUs + errorUs };
-      if (earlier.some((clear) => compareStamps(atBest, clear.stamp) <= 0))
-        this.checker.violations.push(`${name}: acknowledged below a clear that had ended before it began`);
-    };
+  /** Checks the stamp of a put that a node has acknowledged. */
+  onPut({ key, name, atMs, first }: Ticket, node: NodeId, { begunUs }: Attempt, stamp: Stamp): void {
+    const { cluster, checker } = this;
+    const earlier = this.acknowledged.filter(({ cells, endedMs }) => endedMs < atMs && cells.includes(key));
+    if (earlier.length === 0) return;
+    const isByNode = BigInt(`0x${cluster.member(node).describe().incarnation}`) === stamp.actor;
+    const clockUs = (atMs - this.clocks.offMs(atMs)) * 1000;
+    // A put that was repeated, or seems late, has the time of its client, which no clear waits for.
+    const isExcused = (clear: Cleared) =>
+      isByNode
+        ? clockUs <= clear.stamp.timeUs && this.mayBeBehind(node, clear, stamp)
+        : Math.min(begunUs, clockUs) <= clear.stamp.timeUs;
+    const binding = earlier.filter((clear) => !isExcused(clear));
+    checker.checks.count(first === undefined ? "putAfterClear" : "retryAfterClear", binding.length < earlier.length);
+    if (binding.some((clear) => compareStamps(stamp, clear.stamp) <= 0))
+      checker.violations.push(`${name}: acknowledged below a clear that had ended before it began`);
+  }
+
+  /** Whether a node may have been behind a clear without the clear knowing it, when it made this stamp. */
+  private mayBeBehind(node: NodeId, clear: Cleared, stamp: Stamp): boolean {
+    const hasForgotten = this.losses.since(clear.begunMs).some((loss) => loss.node === node);
+    if (hasForgotten || this.clocks.wasSetBack(node, clear.begunMs)) return true;
+    const lagMs = clear.unknownLagsMs.get(node) ?? Number.POSITIVE_INFINITY;
+    return Math.abs(clear.stamp.timeUs - stamp.timeUs) < lagMs * 1000;
+  }
+
+  /** A node takes a clock that it has never measured for right, and does not wait for one that is beyond the limit. */
+  private unknownLagMs(node: NodeId, other: NodeId): number {
+    const { cluster, clocks } = this;
+    const lagMs = clocks.offsetMs(node) - clocks.offsetMs(other);
+    const measuredMs = -(cluster.member(node).opinionOf(other).clockOffsetMs ?? 0);
+    const knownMs = measuredMs > cluster.config.limits.clockSkewMsMax ? 0 : Math.max(0, measuredMs);
+    return lagMs === 0 ? 0 : lagMs - knownMs + 2 * PRECISION_MS;
   }
 }

@@ -15,7 +15,7 @@ import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/cau
 import type { View } from "../../core/crdt/lattice.js";
 import type { Change } from "../script/script.js";
 import type { Acknowledgement, Attempt, ClientOperation, Model, ModelWorld } from "./model.js";
-import { jsonValueOf, mustSee, Turns } from "./model.js";
+import { expectedOf, jsonValueOf, mustSee, Turns } from "./model.js";
 import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
 
 interface Addition {
@@ -66,14 +66,16 @@ export class CounterModel implements Model {
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
     const turn = this.turns.next();
-    const expected = this.metBy(model, asked.key, asked.parts);
-    const floor = this.floorOf(model, asked);
+    const expected = expectedOf(this.world, "counterBounds", asked, model.additions);
+    const sums = model.isRising ? [...model.highest].map(([held, sum]) => ({ held, sum })) : [];
+    const expectedSums = expectedOf(this.world, "counterRises", asked, sums);
     return (view) => {
       const value = Number(jsonValueOf(view) ?? 0);
-      const { least, most } = this.boundsOf(model, asked, expected, turn);
+      const { least, most } = this.boundsOf(model, asked, new Set(expected()), turn);
       if (value < least) this.violate(asked, `counts ${value}, less than was acknowledged: ${least}`);
       if (value > most) this.violate(asked, `counts ${value}, more than was added: ${most}`);
-      if (model.isRising && value < floor) this.violate(asked, `went back to ${value} from ${floor}`);
+      const floor = model.isRising ? Math.max(...expectedSums().map(({ sum }) => sum)) : value;
+      if (value < floor) this.violate(asked, `went back to ${value} from ${floor}`);
       if (isRepaired) raise(model, asked, value);
       this.onSeen(asked, view.context);
     };
@@ -165,13 +167,6 @@ export class CounterModel implements Model {
   private metBy({ additions }: KeyModel, key: number, parts: readonly OwnerCount[]): Set<Addition> {
     const { owners } = this.world;
     return new Set([...additions].filter(({ held }) => held !== undefined && owners.mustMeet(key, held, parts)));
-  }
-
-  private floorOf({ highest }: KeyModel, { key, parts }: ClientOperation): number {
-    let floor = Number.NEGATIVE_INFINITY;
-    for (const [held, value] of highest)
-      if (value > floor && this.world.owners.mustMeet(key, held, parts)) floor = value;
-    return floor;
   }
 
   private violate({ name }: ClientOperation, what: string): void {

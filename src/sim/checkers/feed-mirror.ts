@@ -11,6 +11,7 @@
 
 import type { FeedChange } from "../../core/coordinator/feed-api.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
+import { ClearMark } from "../../core/crdt/clear-mark.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { AnyLattice } from "../../core/crdt/registry.js";
 import { compareStamps, type Stamp } from "../../core/crdt/stamp.js";
@@ -19,8 +20,11 @@ import { StorageDamage } from "../../core/ports.js";
 import { ownsAt } from "../../core/replica/readiness.js";
 import { ALL_ROWS, bucketOfRow, keyOfRow, sortOfRow, stateOfRecord } from "../../core/replica/rows.js";
 import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES, textOf } from "../../util/bytes.js";
+import type { ClockHistory } from "../clock-history.js";
 import { SIM_ROWS_MAX } from "../invariants.js";
+import type { LossHistory } from "../loss-history.js";
 import type { SimCluster } from "../sim-cluster.js";
+import type { Checks } from "./checks.js";
 
 export interface Cell {
   readonly key: Uint8Array;
@@ -45,20 +49,20 @@ interface Mirrored extends Cell {
   isCleared: boolean;
 }
 
-interface MirrorHost {
+export interface MirrorHost {
   readonly cluster: SimCluster;
   readonly violations: string[];
-  readonly clocksOffMs: number;
-  /** Whether a disk may have lost something so far. */
-  isHarmed(): boolean;
+  readonly checks: Checks;
+  readonly clocks: ClockHistory;
+  readonly losses: LossHistory;
 }
 
 const SNAPSHOT_EVERY_MS = 400;
 
 export class FeedMirror {
   private readonly cells = new Map<string, Mirrored>();
-  /** The keys that have had a mark of cleared ranges. */
-  private readonly marked = new Set<string>();
+  /** For each key, all cleared ranges that a disk has had. */
+  private readonly clears = new Map<string, ClearMark>();
   private readonly lattice: AnyLattice;
   /** What the disks had when the reader began. A listing may miss what only a minority had. */
   private readonly first: Snapshot;
@@ -98,10 +102,13 @@ export class FeedMirror {
     }
     const cell = { key, sort: change.sort ?? NO_BYTES, view: change.view, isCleared: false };
     const before = this.cells.get(nameOf(cell));
-    // A key whose tombstone is collected has no stamp, and a tombstone that comes again may be an earlier one.
-    const isOrdered =
-      this.hasOrder && before !== undefined && (hasValue(cell) || (this.isStillStored(before) && stampOf(cell)));
-    if (isOrdered && isBelow(stampOf(cell), stampOf(before))) this.fail(cell, "a key went back");
+    if (this.hasOrder && before !== undefined) {
+      // A key whose tombstone is collected has no stamp, and a tombstone that comes again may be an earlier one.
+      const isOrdered = hasValue(cell) || (this.isStillStored(before) && stampOf(cell) !== undefined);
+      const isExcused = !isOrdered && this.mayBeCollected(before);
+      if (this.host.checks.count("feedOrder", isExcused) && isBelow(stampOf(cell), stampOf(before)))
+        this.fail(cell, "a key went back");
+    }
     this.cells.set(nameOf(cell), cell);
   }
 
@@ -113,46 +120,67 @@ export class FeedMirror {
 
   /** The feed says that all from before this time has been delivered. */
   onMark(markMs: number): void {
-    const isPassed = ({ atMs }: Snapshot) => atMs < markMs - this.host.clocksOffMs;
+    const isPassed = ({ atMs }: Snapshot) => atMs < markMs - this.host.clocks.offMs(atMs);
     const then = this.snapshots.filter(isPassed).at(-1);
     if (then === undefined) return;
     this.snapshots = this.snapshots.filter((each) => !isPassed(each));
     const now = this.snapshot();
     for (const [name, stored] of then.cells) {
-      if (this.isMissed(stored, now.cells.get(name))) this.fail(stored, "a change from before the mark was missed");
+      const present = now.cells.get(name);
+      if (present === undefined || !this.isNews(stored)) continue;
+      if (this.host.checks.count("feedWatermark", this.isExcused(stored, present, then.atMs)) && this.isMissed(stored))
+        this.fail(stored, "a change from before the mark was missed");
     }
   }
 
   /** Why the mirror differs from what a read has found; undefined if it does not. */
   differenceFrom(cell: Cell, view: View): string | undefined {
-    const has = lastingText(this.viewOf(cell));
-    return has === lastingText(view)
-      ? undefined
-      : `${this.nameFor(cell)}: the mirror has ${has}, not ${lastingText(view)}`;
+    const { clocks } = this.host;
+    const latestMs = clocks.latestStampMs(clocks.nowMs());
+    const [has, found] = [this.viewOf(cell), view].map((each) => lastingText(each, latestMs));
+    return has === found ? undefined : `${this.nameFor(cell)}: the mirror has ${has}, not ${found}`;
   }
 
-  private isMissed(then: Stored, now: Stored | undefined): boolean {
+  /** Whether an owner has changed the cell since the first cursor. If not, it was the listing's to find. */
+  private isNews(then: Stored): boolean {
     const [state] = then.states;
-    // A cell in a cleared range may be stored, and count as deleted all the same.
-    if (state === undefined || now === undefined || this.marked.has(bytesToMapKey(then.key))) return false;
+    if (state === undefined) return false;
     const atFirst = this.first.cells.get(nameOf(then));
-    // No disk that still has the cell has changed it since the first cursor, so it was the listing's to find.
     if ([...then.onDisks].every(([node, held]) => equalBytes(held, atFirst?.onDisks.get(node) ?? NO_BYTES)))
       return false;
-    const isSame = (each: Uint8Array) => equalBytes(each, state);
-    const isUnchanged = now.states.length > 0 && then.states.every(isSame) && now.states.every(isSame);
-    const view = this.joinedView(then);
-    if (!this.hasOrder) return isUnchanged && !atFirst?.states.some(isSame) && !!this.differenceFrom(then, view);
+    if (!this.hasOrder) return !atFirst?.states.some((each) => equalBytes(each, state));
+    return isBelow(lastStampOf(this.joinedView(atFirst).context), lastStampOf(this.joinedView(then).context));
+  }
+
+  private isExcused(then: Stored, now: Stored, thenMs: number): boolean {
+    const key = bytesToMapKey(then.key);
+    // A cell in a cleared range may be stored, and count as deleted all the same.
+    if (this.clears.get(key)?.covers(then.sort, lastStampOf(this.joinedView(then).context))) return true;
+    const isSame = (each: Uint8Array) => equalBytes(each, then.states[0] as Uint8Array);
+    if (now.states.length > 0 && then.states.every(isSame) && now.states.every(isSame)) return false;
     // What a single disk had may have been lost with it.
-    if (!isUnchanged && this.host.isHarmed()) return false;
+    return (
+      !this.hasOrder || this.host.losses.since(thenMs).some(({ node, keys }) => then.onDisks.has(node) && keys.has(key))
+    );
+  }
+
+  private isMissed(then: Stored): boolean {
+    const view = this.joinedView(then);
+    if (!this.hasOrder) return this.differenceFrom(then, view) !== undefined;
     const stamp = lastStampOf(view.context);
-    if (!isBelow(lastStampOf(this.joinedView(atFirst).context), stamp)) return false;
     const mirrored = this.cells.get(nameOf(then));
     const isValue = view.contents.length > 0;
     if (mirrored === undefined) return isValue;
     if (hasValue(mirrored)) return isBelow(stampOf(mirrored), stamp);
     // A delete without a stamp is that of a later tombstone, which was collected.
     return isValue && stampOf(mirrored) !== undefined && isBelow(stampOf(mirrored), stamp);
+  }
+
+  /** Whether a tombstone with this cell's stamp, or a later one, is old enough to have been collected. */
+  private mayBeCollected(cell: Mirrored): boolean {
+    const { cluster, clocks } = this.host;
+    const stampMs = (stampOf(cell)?.timeUs ?? 0) / 1000;
+    return clocks.nowMs() + clocks.offMs(stampMs) - stampMs >= cluster.config.limits.carrierAgeMaxMs;
   }
 
   /** Whether the cell has a value that cannot have been collected: an expired one stays for at least `carrierAgeMaxMs`. */
@@ -193,7 +221,8 @@ export class FeedMirror {
         if (state === undefined || !this.isFollowed(keyOfRow(row))) continue;
         const cell = { key: keyOfRow(row), sort: sortOfRow(row) };
         if (hasCells && cell.sort.length === 0) {
-          this.marked.add(bytesToMapKey(cell.key));
+          const cleared = ClearMark.decode(state);
+          this.clears.set(bytesToMapKey(cell.key), this.clears.get(bytesToMapKey(cell.key))?.merge(cleared) ?? cleared);
           continue;
         }
         const stored: Stored = cells.get(nameOf(cell)) ?? { ...cell, states: [], onDisks: new Map() };
@@ -244,8 +273,10 @@ function isBelow(a: Stamp | undefined, b: Stamp | undefined): boolean {
   return b !== undefined && (a === undefined || compareStamps(a, b) < 0);
 }
 
-/** The values of a view that never expire: expiry is no change, so the others may be gone from one side. */
-function lastingText(view: View | undefined): string {
-  const lasting = (view?.contents ?? []).filter(({ expiresAtMs }) => expiresAtMs === undefined);
+/** The values of a view that outlast `latestMs`: expiry is no change, so the others may be gone from one side. */
+function lastingText(view: View | undefined, latestMs: number): string {
+  const lasting = (view?.contents ?? []).filter(
+    ({ expiresAtMs }) => expiresAtMs === undefined || expiresAtMs > latestMs,
+  );
   return JSON.stringify(lasting.map(({ value }) => textOf(value)));
 }

@@ -1,10 +1,13 @@
 /**
  * What a query of an index over the field `n` promises. Every item matches. A key whose last write was acknowledged before
- * the query began, and that is not written meanwhile, comes with those values, once for each matching `n`.
+ * the query began, and that is not written meanwhile, comes with those values, once for each matching `n`. After a write
+ * with an unknown outcome it has the former or the new values, and may change from one page to the next.
  */
+
 import type { FoundItem } from "../../core/coordinator/find.js";
 import type { Context } from "../../core/crdt/causal-context.js";
 import { textOf } from "../../util/bytes.js";
+import type { Checks } from "./checks.js";
 
 interface WrittenValue {
   readonly text: string;
@@ -27,7 +30,9 @@ export interface IndexedKey {
   writes: number;
   /** Whether a write has no answer yet. */
   isBusy: boolean;
-  /** Whether a write may or may not have happened, or may still happen. */
+  /** What the last write leaves if it happens. */
+  attempted: readonly WrittenValue[];
+  /** Whether that write may or may not have happened, or may still happen. */
   isUnknown: boolean;
 }
 
@@ -44,25 +49,52 @@ export function settledKeys(keys: readonly IndexedKey[]): Query["settled"] {
 }
 
 /** What is wrong with the items of all pages of a query; undefined if nothing is. No clock is ahead of `latestMs`. */
-export function wrongItems(query: Query, items: readonly FoundItem[], latestMs: number): string | undefined {
+export function wrongItems(
+  query: Query,
+  items: readonly FoundItem[],
+  latestMs: number,
+  checks: Checks,
+): string | undefined {
   const isMatch = (n: number | undefined): n is number => n !== undefined && n >= query.from && n < query.to;
   const found = items.map(({ key, sort, view }) => {
     const texts = view.contents.map(({ value }) => textOf(value) as string).sort();
     const terms = texts.map((text) => (JSON.parse(text) as { n?: number }).n);
     return { name: `${textOf(key)}/${textOf(sort)}`, texts, terms };
   });
+  if (found.length > 0) checks.count("indexItems");
   const stale = found.find(({ terms }) => !terms.some(isMatch));
   if (stale !== undefined) return `an item does not match (${stale.name})`;
   const order = found.flatMap(({ terms }) => (terms.length === 1 ? (query.isReverse ? -1 : 1) * Number(terms[0]) : []));
   if (order.some((n, at) => at > 0 && n < (order[at - 1] as number))) return "the items are out of order";
-  for (const [{ name, values, writes }, writesBefore] of query.settled) {
-    if (writes !== writesBefore || values.some(({ expiresAtMs = latestMs + 1 }) => expiresAtMs <= latestMs)) continue;
-    const expected = new Set(values.map(({ n }) => n).filter(isMatch)).size;
+  for (const [{ name, values, attempted, isUnknown, writes }, writesBefore] of query.settled) {
+    if (writes !== writesBefore) continue;
+    const outcomes = isUnknown ? [values, attempted] : [values];
+    if (
+      !checks.count(
+        "indexKeys",
+        outcomes.flat().some(({ expiresAtMs = latestMs + 1 }) => expiresAtMs <= latestMs),
+      )
+    )
+      continue;
+    const possible = [
+      ...new Set(
+        outcomes
+          .flat()
+          .map(({ n }) => n)
+          .filter(isMatch),
+      ),
+    ];
+    const certain = possible.filter((term) => outcomes.every((each) => each.some(({ n }) => n === term)));
     const own = found.filter((item) => item.name === name);
-    if (own.length < expected) return `a key was missed (${name})`;
-    if (own.length > expected) return `a key came too often (${name})`;
-    const texts = values.map(({ text }) => text).sort();
-    if (own.some((item) => item.texts.join() !== texts.join())) return `a key came with other values (${name})`;
+    if (own.length < certain.length) return `a key was missed (${name})`;
+    if (own.length > possible.length) return `a key came too often (${name})`;
+    const texts = outcomes.map((each) =>
+      each
+        .map(({ text }) => text)
+        .sort()
+        .join(),
+    );
+    if (own.some((item) => !texts.includes(item.texts.join()))) return `a key came with other values (${name})`;
   }
   return undefined;
 }

@@ -17,6 +17,7 @@ import {
   type AddedValue,
   type Attempt,
   type ClientOperation,
+  expectedOf,
   jsonValueOf,
   type Model,
   type ModelWorld,
@@ -94,10 +95,11 @@ export class MapModel implements Model {
     const { fields, counters } = this.modelOf(asked.key);
     const turn = fields.turns.next();
     const met = fields.metBy(asked.key, asked.parts);
+    const expected = expectedOf(this.world, "fieldKept", asked, fields.addings);
     const counts = [...counters].map(([place, model]) => [place, model.read(asked, isRepaired)] as const);
     return (view) => {
       const parts = this.partsOf(asked, view);
-      for (const adding of met.keys()) this.onMet(asked, fields, adding, parts);
+      for (const adding of expected()) this.onMet(asked, fields, adding, parts);
       const seen = [...parts].flatMap(([place, values]) =>
         COUNTERS.includes(place) ? [] : values.flatMap((value) => this.onShown(asked, fields, { place, value }, turn)),
       );
@@ -216,6 +218,7 @@ export class MapModel implements Model {
   ): readonly AddedValue[] {
     const shown = fields.shownBy(asked, { place, value }, turn);
     if (shown.some((adding) => fields.hasOutlived(adding))) this.world.noted.add(ADD_WON);
+    this.world.checks.count("fieldGone");
     if (shown.length === 0) {
       const what = fields.wasWritten({ place, value }) ? "read what was gone" : "read what nobody set";
       this.violate(asked, `${what}: ${place} ${value}`);
@@ -227,6 +230,7 @@ export class MapModel implements Model {
   private partsOf(asked: ClientOperation, view: View): ReadonlyMap<string, readonly string[]> {
     const parts = partsOfMap(jsonValueOf(view));
     const [left, right] = PAIR.map((place) => parts.get(place)?.join());
+    if ((left ?? right) !== undefined) this.world.checks.count("wholeEdit");
     if (left !== right) this.violate(asked, `read half an edit: ${left ?? "nothing"} beside ${right ?? "nothing"}`);
     return parts;
   }

@@ -7,10 +7,12 @@
  *
  * `ObservedRemoveModel` is the common half of the models of sets and maps.
  */
+
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { Op } from "../../core/crdt/operation.js";
 import type { Change } from "../script/script.js";
+import type { Check, Checks } from "./checks.js";
 import { heldByMore, ONE_OWNER, type OwnerCount, type Owners } from "./owners.js";
 
 /** An operation as a client sends it. */
@@ -50,12 +52,13 @@ export interface Model {
 export interface ModelWorld {
   readonly owners: Owners;
   readonly violations: string[];
+  readonly checks: Checks;
   /** Probes that no metric counts. */
   readonly noted: Set<string>;
   /** The true time, in milliseconds since 1970. */
   nowMs(): number;
-  /** The largest difference between a node's clock and the true time. */
-  readonly clocksOffMs: number;
+  /** The largest difference between a node's clock and the true time since then. */
+  clocksOffMs(sinceMs: number): number;
   /** How long an id is kept at least. */
   readonly idKeptMs: number;
   /** How long an id is kept at least after all owners have agreed on it. */
@@ -95,6 +98,26 @@ export function mustSee(
       owners.mustMeet(key, fact.parts, parts) &&
       (fact.known === undefined || owners.mustMeet(key, fact.known, parts)),
   );
+}
+
+/**
+ * Begins a read, and returns a function for its answer. That one counts the check, and gives the changes that the read
+ * had to meet. Which they are is known only then, because a disk may be lost meanwhile.
+ */
+export function expectedOf<Written extends Pick<AddedValue, "held">>(
+  { owners, checks }: ModelWorld,
+  check: Check,
+  { key, parts }: ClientOperation,
+  changes: Iterable<Written>,
+): () => Written[] {
+  const promised = [...changes]
+    .map((change) => ({ change, held: change.held ?? [] }))
+    .filter(({ held }) => owners.overlap(key, held, parts));
+  return () => {
+    const met = promised.filter(({ held }) => owners.mustMeet(key, held, parts));
+    if (promised.length > 0) checks.count(check, met.length < promised.length);
+    return met.map(({ change }) => change);
+  };
 }
 
 /** Numbers for the order in which operations begin and end at the clients. */

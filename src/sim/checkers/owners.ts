@@ -11,7 +11,25 @@ import type { Level } from "../../core/config/limits.js";
 export interface OwnerCount {
   readonly among: string;
   readonly count: number;
+  /** `Losses.era` when the operation began. Without it, every loss of the run counts. */
+  readonly era?: number;
 }
+
+/** What disks have lost, in an era or after it. See loss-history.ts. */
+export interface Losses {
+  readonly era: number;
+  hasLostCopy(key: number, sinceEra: number): boolean;
+  hasLostHint(key: number, sinceEra: number): boolean;
+  /** Whether an owner lacked the key without knowing it, for example by a flipped bit. */
+  hasBlindOwner(key: number, sinceEra: number): boolean;
+}
+
+const NO_LOSSES: Losses = {
+  era: 0,
+  hasLostCopy: () => false,
+  hasLostHint: () => false,
+  hasBlindOwner: () => false,
+};
 
 /** `OwnerCount.among` for all owners, whatever their datacenter. */
 export const ALL = "";
@@ -26,12 +44,7 @@ export class Owners {
    */
   areHintsDelivered = false;
   /**
-   * The number of owners that may have lost rows without knowing it, for example by a flipped bit of a key. A read may
-   * meet that many fewer owners that still have a row.
-   */
-  blind = 0;
-  /**
-   * Whether the replication changes, so that `number` is only the first. Then only majorities must meet, until the run
+   * Whether another replication was ordered, so that `number` is only the first. Then only majorities must meet, until the run
    * is over.
    */
   isNumberOpen = false;
@@ -40,10 +53,9 @@ export class Owners {
   private readonly groups = new Map<number, ReadonlyMap<string, number>>();
   private readonly parts = new Map<string, readonly OwnerCount[]>();
 
-  /** With `losesCopies`, disks are wiped or damaged, so only writes that a majority stored must survive. */
   constructor(
     private readonly replication: Replication,
-    private readonly losesCopies: boolean,
+    private readonly losses: Losses = NO_LOSSES,
     /** How many owners a key has in each datacenter. Without it, local levels promise nothing. */
     private readonly datacentersOf: (key: number) => ReadonlyMap<string, number> = () => NO_DATACENTERS,
   ) {
@@ -62,32 +74,32 @@ export class Owners {
 
   /**
    * How many owners answer at a level, per datacenter, if a node of `datacenter` coordinates. Equal arguments give
-   * the same array; counter-model.ts uses it as a key.
+   * the same array within an era; counter-model.ts uses it as a key.
    */
   partsOf(key: number, level: Level, datacenter: string | undefined): readonly OwnerCount[] {
-    const question = `${key}/${level}/${datacenter ?? ""}`;
+    const { era } = this.losses;
+    const question = `${era}/${key}/${level}/${datacenter ?? ""}`;
     let parts = this.parts.get(question);
     if (parts === undefined) {
       const local = this.localPartsOf(key, level, datacenter);
       // An owner in a datacenter is also one of all owners.
       const inAll = local.reduce((sum, { count }) => sum + count, 0);
-      parts = [{ among: ALL, count: Math.max(inAll, countOf(level, this.replication)) }, ...local];
+      parts = [{ among: ALL, count: Math.max(inAll, countOf(level, this.replication)) }, ...local].map((part) => ({
+        ...part,
+        era,
+      }));
       this.parts.set(question, parts);
     }
     return parts;
   }
 
-  /**
-   * How many owners must store a write so that this read meets it. Undefined: no number is enough, because the only
-   * copy may be lost with its disk.
-   */
-  leastHolders(key: number, { among, count }: OwnerCount): number | undefined {
-    const number = this.groupsOf(key).get(among) as number;
-    // A datacenter's only owner may lose what no other owner had to store.
-    if (this.losesCopies && number === 1 && among !== ALL) return undefined;
-    if (this.isNumberOpen && count < majorityOf(number)) return undefined;
-    const least = number - count + 1 + this.blind;
-    return this.losesCopies || this.isNumberOpen ? Math.max(least, majorityOf(number)) : least;
+  /** Whether a read of `asked` would have to meet a write that `held` acknowledged, had no fault happened. */
+  overlap(key: number, held: readonly OwnerCount[], asked: readonly OwnerCount[]): boolean {
+    return held.some((write) => asked.some((read) => this.sharedBy(key, write, read) > 0));
+  }
+
+  isMajority(key: number, { among, count }: OwnerCount): boolean {
+    return count >= majorityOf(this.groupsOf(key).get(among) as number);
   }
 
   /** Whether a read of `asked` must meet a write that `held` acknowledged. */
@@ -100,11 +112,24 @@ export class Owners {
     return held.filter(({ among }) => asked.some((part) => part.among === among && this.meets(key, held, part)));
   }
 
-  private meets(key: number, held: readonly OwnerCount[], part: OwnerCount): boolean {
-    const least = this.leastHolders(key, part);
-    const holders = held.find(({ among }) => among === part.among)?.count;
-    if (least === undefined || holders === undefined) return false;
-    return (this.areHintsDelivered && holders === 0 ? this.number : holders) >= least;
+  private meets(key: number, held: readonly OwnerCount[], read: OwnerCount): boolean {
+    const { losses } = this;
+    const write = held.find(({ among }) => among === read.among);
+    if (write === undefined) return false;
+    const shared = this.sharedBy(key, write, read);
+    if (shared < 1 || (shared === 1 && losses.hasBlindOwner(key, read.era ?? 0))) return false;
+    if (this.isNumberOpen && !(this.isMajority(key, write) && this.isMajority(key, read))) return false;
+    if (write.count === 0) return !losses.hasLostHint(key, write.era ?? 0);
+    // A new disk gets what a majority has. But a datacenter's only owner may lose what no other owner had to store.
+    const isSafe = this.isMajority(key, write) && (write.count > 1 || write.among === ALL);
+    return isSafe || !losses.hasLostCopy(key, write.era ?? 0);
+  }
+
+  /** The least number of owners that a write and a read have in common. */
+  private sharedBy(key: number, write: OwnerCount, read: OwnerCount): number {
+    if (write.among !== read.among) return 0;
+    const holders = this.areHintsDelivered && write.count === 0 ? this.number : write.count;
+    return holders + read.count - (this.groupsOf(key).get(read.among) as number);
   }
 
   private localPartsOf(key: number, level: Level, datacenter: string | undefined): OwnerCount[] {
@@ -123,9 +148,9 @@ export class Owners {
 
 /** The larger count of both, per datacenter. */
 export function heldByMore(held: readonly OwnerCount[], more: readonly OwnerCount[]): readonly OwnerCount[] {
-  const counts = new Map(held.map(({ among, count }) => [among, count]));
-  for (const { among, count } of more) counts.set(among, Math.max(count, counts.get(among) ?? 0));
-  return [...counts].map(([among, count]) => ({ among, count }));
+  const larger = new Map(held.map((part) => [part.among, part]));
+  for (const part of more) if (part.count >= (larger.get(part.among)?.count ?? 0)) larger.set(part.among, part);
+  return [...larger.values()];
 }
 
 function ownersOf(replication: Replication): number {

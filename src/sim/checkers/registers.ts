@@ -11,9 +11,32 @@
 import type { Level } from "../../core/config/limits.js";
 import { type Context, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
-import { CLIENT, CLOCKS_DIFFER_MS, compareStamps, type Stamp, stampAfter } from "../../core/crdt/stamp.js";
-import type { ModelWorld } from "./model.js";
-import { ALL, type OwnerCount, type Owners } from "./owners.js";
+import { CLIENT, compareStamps, type Stamp, stampAfter } from "../../core/crdt/stamp.js";
+import { Checks } from "./checks.js";
+import type { OwnerCount, Owners } from "./owners.js";
+
+/** What is known about the clocks of a run. Arguments are true times, in milliseconds since 1970. */
+export interface RunTime {
+  nowMs(): number;
+  /** The most by which a node's clock has differed from the true time since then. */
+  offMs(sinceMs: number): number;
+  /** The highest time that a stamp can have had then. */
+  latestStampMs(atMs: number): number;
+  /** Whether a clock, or a client's copy of one, was so wrong that a late attempt of a call may not seem late. */
+  mayHideDelay(begunMs: number): boolean;
+}
+
+/** A stamp that so many owners are known to store. */
+interface Held extends OwnerCount {
+  readonly stamp: Stamp;
+}
+
+/** An acknowledged put: the turn and the true time of its answer, and when its call began. */
+interface Answered {
+  readonly turn: number;
+  readonly atMs: number;
+  readonly begunMs: number;
+}
 
 /** The state of the checker when an operation began. */
 export interface Ticket {
@@ -21,15 +44,19 @@ export interface Ticket {
   readonly name: string;
   /** How many owners answer at the operation's level, per datacenter. */
   readonly parts: readonly OwnerCount[];
-  readonly floor: Stamp | undefined;
+  /** The stamps that these owners have in common with earlier operations, unless a fault excuses them. */
+  readonly promised: readonly Held[];
+  /** The ticket of the first try, if this is a later one. */
+  readonly first?: Ticket;
   /** The number of operations that had begun. */
   readonly turn: number;
   /** The true time when the operation began. */
   readonly atMs: number;
 }
 
-/** When a value may expire at the earliest, and must have expired at the latest, in true time. */
+/** When a value was first tried, and the earliest and the latest expiry among its tries. */
 interface Expiry {
+  readonly sinceMs: number;
   readonly fromMs: number;
   readonly byMs: number;
 }
@@ -45,16 +72,19 @@ export interface Vanishing {
    * collected.
    */
   readonly isLate: boolean;
+  readonly expiresAtMs: number | undefined;
 }
 
 interface KeyHistory {
-  /** For each datacenter and number of owners, the highest stamp that so many are known to store. */
-  readonly held: ReadonlyMap<string, (Stamp | undefined)[]>;
+  /** For each datacenter, era and number of owners, the highest stamp that so many are known to store. */
+  held: readonly Held[];
   readonly values: Map<string, string>;
   /** For the stamps that are known only from deletes, the true time at which each was first seen. */
   readonly deletedMs: Map<string, number>;
-  /** The values whose clients were answered, with the turn of the answer. */
-  readonly answered: Map<string, number>;
+  /** The values whose clients were answered. */
+  readonly answered: Map<string, Answered>;
+  /** The retried puts that no read has followed since they were overwritten. */
+  readonly retried: Set<Answered>;
   /** The acknowledged writes, with the turn in which each began. */
   readonly written: { readonly stamp: Stamp; readonly turn: number }[];
   /** For each value, the number of tries that were not refused. */
@@ -73,10 +103,16 @@ const ATTEMPT_MS_MAX = 3000;
 const GONE = "-";
 
 /** The time of a run whose clocks may be off by any amount. */
-const UNTIMED = { nowMs: () => 0, clocksOffMs: Number.POSITIVE_INFINITY };
+const UNTIMED: RunTime = {
+  nowMs: () => 0,
+  offMs: () => Number.POSITIVE_INFINITY,
+  latestStampMs: () => Number.POSITIVE_INFINITY,
+  mayHideDelay: () => true,
+};
 
 export class Checker {
   readonly violations: string[] = [];
+  readonly checks = new Checks();
   /** The cells that a clear may have reached. Its one stamp is that of all their tombstones, and outlasts later ones. */
   readonly cleared = new Set<number>();
   private readonly keys = new Map<number, KeyHistory>();
@@ -87,18 +123,19 @@ export class Checker {
 
   /**
    * `forgets`: whether the tombstone of a delete at that true time may have been collected. Older values must not
-   * come back even then. `time`: the clock for expiry.
+   * come back even then.
    */
   constructor(
     readonly owners: Owners,
     private readonly forgets: (atMs: number) => boolean = () => false,
-    private readonly time: Pick<ModelWorld, "nowMs" | "clocksOffMs"> = UNTIMED,
+    private readonly time: RunTime = UNTIMED,
   ) {}
 
   /** Begins an operation that a node of `datacenter` coordinates. */
   begin(key: number, name: string, level: Level, datacenter?: string): Ticket {
     const parts = this.owners.partsOf(key, level, datacenter);
-    return { key, name, parts, floor: this.floorOf(key, parts), turn: ++this.turn, atMs: this.time.nowMs() };
+    const promised = this.historyOf(key).held.filter((held) => this.owners.overlap(key, [held], parts));
+    return { key, name, parts, promised, turn: ++this.turn, atMs: this.time.nowMs() };
   }
 
   /**
@@ -106,8 +143,7 @@ export class Checker {
    * not when it repeated it: the nodes of the two tries may be in two datacenters, which know of different writes.
    */
   repeated(ticket: Ticket, first: Ticket): Ticket {
-    const floor = isBelow(first.floor, ticket.floor) ? first.floor : ticket.floor;
-    return { ...ticket, floor, turn: first.turn, atMs: first.atMs };
+    return ticket === first ? ticket : { ...ticket, first, turn: first.turn, atMs: first.atMs };
   }
 
   /** A value is about to be written; from now on reads may return it. */
@@ -115,21 +151,16 @@ export class Checker {
     const history = this.historyOf(key);
     history.attempted.set(value, (history.attempted.get(value) ?? 0) + 1);
     if (expiresAtMs === undefined) return;
-    const { clocksOffMs } = this.time;
-    const { fromMs, byMs } = history.expiring.get(value) ?? { fromMs: Number.POSITIVE_INFINITY, byMs: 0 };
-    // Each try has an expiry time of its own.
-    history.expiring.set(value, {
-      fromMs: Math.min(fromMs, expiresAtMs - clocksOffMs),
-      byMs: Math.max(byMs, expiresAtMs + clocksOffMs),
-    });
+    const { sinceMs = this.time.nowMs(), fromMs = expiresAtMs, byMs = 0 } = history.expiring.get(value) ?? {};
+    history.expiring.set(value, { sinceMs, fromMs: Math.min(fromMs, expiresAtMs), byMs: Math.max(byMs, expiresAtMs) });
   }
 
   /**
    * A delete, or a value that expires, is about to be written. With `seen` the delete covers only what its client has
    * read.
    */
-  onVanish(key: number, atMs: number, seen?: Stamp): Vanishing {
-    const vanishing = { atMs, stamp: seen && stampAfter(seen), isLate: seen !== undefined };
+  onVanish(key: number, atMs: number, seen?: Stamp, expiresAtMs?: number): Vanishing {
+    const vanishing = { atMs, stamp: seen && stampAfter(seen), isLate: seen !== undefined, expiresAtMs };
     this.historyOf(key).vanishings.add(vanishing);
     return vanishing;
   }
@@ -143,12 +174,18 @@ export class Checker {
 
   /** A read found nothing, without a stamp. Returns whether there had been a value. */
   onAbsent(ticket: Ticket): boolean {
-    const { floor } = ticket;
+    const floor = this.countedFloorOf(ticket);
     if (floor === undefined) return false;
-    const isGone = [...this.historyOf(ticket.key).vanishings].some(
-      ({ stamp }) => stamp === undefined || !isBelow(stamp, floor),
+    const { time } = this;
+    const causes = [...this.historyOf(ticket.key).vanishings].filter(
+      ({ stamp, atMs, expiresAtMs }) =>
+        (stamp === undefined
+          ? time.latestStampMs(atMs + ATTEMPT_MS_MAX) * 1000 >= floor.timeUs
+          : !isBelow(stamp, floor)) &&
+        (expiresAtMs === undefined || time.nowMs() + time.offMs(atMs) >= expiresAtMs),
     );
-    if (!isGone) this.violate(ticket, "passed over what was held", undefined);
+    this.checks.count("rangeGap", causes.length > 0 && causes.every(({ stamp }) => stamp === undefined));
+    if (causes.length === 0) this.violate(ticket, "passed over what was held", undefined);
     return true;
   }
 
@@ -164,18 +201,28 @@ export class Checker {
         if (this.acknowledged.has(id)) this.violate(ticket, "two writes have one stamp", stamp);
         this.acknowledged.add(id);
       }
+      if (lastStampOf(seen) !== undefined) this.checks.count("aboveContext");
       if (!isBelow(lastStampOf(seen), stamp)) this.violate(ticket, "acknowledged below its own context", stamp);
     }
-    if (isBelow(stamp, ticket.floor)) this.violate(ticket, "acknowledged below what was there", stamp);
-    const { answered, written } = this.historyOf(ticket.key);
-    if (value !== undefined) answered.set(value, this.turn);
+    if (isBelow(stamp, this.countedFloorOf(ticket))) this.violate(ticket, "acknowledged below what was there", stamp);
+    const { answered, retried, written } = this.historyOf(ticket.key);
+    if (value !== undefined) {
+      const answer = { turn: this.turn, atMs: this.time.nowMs(), begunMs: ticket.atMs };
+      answered.set(value, answer);
+      if (ticket.first !== undefined) retried.add(answer);
+    }
     written.push({ stamp, turn: ticket.turn });
     this.onHeld(ticket, stamp);
   }
 
-  /** Records an acknowledged clear of one cell. `asked` is the ticket of its question to the owners, if that must see all. */
-  onCleared(ticket: Ticket, stamp: Stamp, asked: Ticket | undefined): void {
-    if (asked !== undefined && isBelow(stamp, asked.floor)) this.violate(asked, "cleared below what was there", stamp);
+  /**
+   * Records an acknowledged clear of one cell. `asked` is the ticket of its question to the owners, who may not trust a
+   * stamp above `trustedUs`.
+   */
+  onCleared(ticket: Ticket, stamp: Stamp, asked: Ticket, trustedUs: number): void {
+    const floor = this.floorOf(asked);
+    if (floor !== undefined && this.checks.count("clearCovers", floor.timeUs > trustedUs) && isBelow(stamp, floor))
+      this.violate(asked, "cleared below what was there", stamp);
     this.onHeld(ticket, stamp);
   }
 
@@ -184,12 +231,23 @@ export class Checker {
    * answered.
    */
   private onNewStamp(ticket: Ticket, stamp: Stamp, value: string): void {
-    // A node cannot know that a request is late if its clock is behind.
-    if (this.time.clocksOffMs > CLOCKS_DIFFER_MS) return;
     const { answered, written } = this.historyOf(ticket.key);
-    const endedIn = answered.get(value) ?? Number.POSITIVE_INFINITY;
-    if (written.some((later) => later.turn > endedIn && isBelow(later.stamp, stamp)))
+    const answer = answered.get(value);
+    if (answer === undefined || this.time.mayHideDelay(answer.begunMs)) return;
+    // An attempt that came in time wins too if its stamp was ahead, as any write with an unknown outcome may.
+    if (stamp.timeUs <= this.time.latestStampMs(answer.atMs) * 1000) return;
+    if (written.some((later) => later.turn > answer.turn && isBelow(later.stamp, stamp)))
       this.violate(ticket, `came back above a later write: ${value}`, stamp);
+  }
+
+  /** A late attempt that loses is never seen. So `onNewStamp` counts as made when a read could have shown one. */
+  private countRetried(key: number): void {
+    const { retried, written } = this.historyOf(key);
+    for (const answer of retried) {
+      if ((written.at(-1)?.turn ?? 0) <= answer.turn) continue;
+      retried.delete(answer);
+      this.checks.count("lateWrite", this.time.mayHideDelay(answer.begunMs));
+    }
   }
 
   /**
@@ -199,6 +257,7 @@ export class Checker {
   onTaken(ticket: Ticket, context: Context, seen: Context): void {
     const stamp = lastStampOf(context) as Stamp;
     const isExact = compareStamps(stamp, stampAfter(lastStampOf(seen) as Stamp)) === 0;
+    this.checks.count("taken");
     if (!isExact) this.violate(ticket, "deleted more than it had seen", stamp);
     this.onValue(ticket, stamp, idOf(stamp), GONE);
     this.onHeld(ticket, stamp);
@@ -214,28 +273,23 @@ export class Checker {
     const mayBeMark = contents.length === 0 && this.cleared.has(ticket.key);
     const isForgotten =
       (stamp === undefined || mayBeMark || this.isLate(ticket.key, stamp)) && this.mayBeForgotten(ticket);
-    if (isBelow(stamp, ticket.floor) && !isForgotten) this.violate(ticket, "read less than was held", stamp);
+    if (isBelow(stamp, this.countedFloorOf(ticket, isForgotten)) && !isForgotten)
+      this.violate(ticket, "read less than was held", stamp);
     if (stamp === undefined) return;
+    this.countRetried(ticket.key);
     const [content] = contents;
     const value = content === undefined ? GONE : Buffer.from(content.value).toString();
     const id = idOf(stamp);
     this.onValue(ticket, stamp, id, value);
+    const { values, expiring } = this.historyOf(ticket.key);
+    if (value === GONE && expiring.has(values.get(id) ?? GONE)) this.checks.count("staysExpired", judge === undefined);
     if (judge !== undefined) this.onJudged(ticket, stamp, value, `${id} ${judge}`);
     if (isRepaired) this.onHeld(ticket, stamp);
   }
 
-  /** See `Owners.areHintsDelivered`. */
-  onHintsDelivered(): void {
-    for (const key of this.keys.keys()) {
-      const held = this.heldAmong(key, ALL);
-      const { number } = this.owners;
-      held[number] = later(held[number], held[0]);
-    }
-  }
-
   /** The stamp that a client sends if it has read everything. */
   lastSeen(key: number): Stamp | undefined {
-    return this.floorOf(key, [{ among: ALL, count: this.owners.number }]);
+    return this.floorOf({ key, parts: this.owners.partsOf(key, "ALL", undefined), promised: this.historyOf(key).held });
   }
 
   private isLate(key: number, stamp: Stamp): boolean {
@@ -244,7 +298,9 @@ export class Checker {
   }
 
   /** Whether the tombstone that a read had to see may have been collected. */
-  private mayBeForgotten({ key, floor }: Ticket): boolean {
+  private mayBeForgotten(ticket: Ticket): boolean {
+    const { key } = ticket;
+    const floor = this.floorOf(ticket);
     const floorMs = (floor?.timeUs ?? 0) / 1000;
     return [...this.historyOf(key).vanishings].some(
       ({ atMs, stamp }) =>
@@ -252,38 +308,50 @@ export class Checker {
     );
   }
 
-  /** The highest stamp that a read of these owners must see. */
-  private floorOf(key: number, parts: readonly OwnerCount[]): Stamp | undefined {
+  /** The highest stamp that an operation must see. A disk may be lost while it runs, so only its answer can tell. */
+  private floorOf({
+    key,
+    parts,
+    promised,
+    first,
+  }: Pick<Ticket, "key" | "parts" | "promised" | "first">): Stamp | undefined {
     let floor: Stamp | undefined;
-    for (const part of parts) {
-      const held = this.heldAmong(key, part.among);
-      const least = this.owners.leastHolders(key, part);
-      if (least === undefined) continue;
-      for (let holders = least; holders < held.length; holders++) floor = later(floor, held[holders]);
-    }
+    for (const held of promised) if (this.owners.mustMeet(key, [held], parts)) floor = later(floor, held.stamp);
+    const firstFloor = first === undefined ? floor : this.floorOf(first);
+    return isBelow(firstFloor, floor) ? firstFloor : floor;
+  }
+
+  /** Like `floorOf`, and counts the check of the highest stamp that was promised. */
+  private countedFloorOf(ticket: Ticket, isExcused = false): Stamp | undefined {
+    const floor = this.floorOf(ticket);
+    const { key, promised } = ticket.first ?? ticket;
+    const [top] = promised.toSorted((a, b) => compareStamps(b.stamp, a.stamp) || b.count - a.count);
+    if (top === undefined) return floor;
+    const check = top.count === 0 ? "hinted" : this.owners.isMajority(key, top) ? "majority" : "minority";
+    this.checks.count(check, isExcused || isBelow(floor, top.stamp));
     return floor;
   }
 
   private onHeld({ key, parts }: Ticket, stamp: Stamp): void {
-    for (const { among, count } of parts) {
-      const held = this.heldAmong(key, among);
-      held[count] = later(held[count], stamp);
+    const history = this.historyOf(key);
+    for (const part of parts) {
+      const held = { ...part, stamp };
+      if (history.held.some((known) => implies(known, held))) continue;
+      history.held = [...history.held.filter((known) => !implies(held, known)), held];
     }
-  }
-
-  private heldAmong(key: number, among: string): (Stamp | undefined)[] {
-    return this.historyOf(key).held.get(among) as (Stamp | undefined)[];
   }
 
   private onValue(ticket: Ticket, stamp: Stamp, id: string, value: string): void {
     const { values, deletedMs, attempted, expiring } = this.historyOf(ticket.key);
     // The stamp that a delete was answered with may turn out to be that of a value which had expired by then.
     const expiry = expiring.get(value);
-    if (expiry !== undefined && deletedMs.has(id) && expiry.fromMs <= (deletedMs.get(id) as number)) {
+    if (expiry !== undefined && deletedMs.has(id) && this.earliestMs(expiry) <= (deletedMs.get(id) as number)) {
       values.delete(id);
       deletedMs.delete(id);
     }
     const known = values.get(id);
+    this.checks.count("origin");
+    this.countExpiry(expiry ?? expiring.get(known ?? GONE));
     if (value !== GONE || !this.cleared.has(ticket.key)) {
       // A delete of what its client has seen takes its stamp from a context, and two keys may have the same context.
       const isShared = (this.stamped.get(id) ?? ticket.key) !== ticket.key && !this.isLate(ticket.key, stamp);
@@ -299,11 +367,22 @@ export class Checker {
       if (isDelete) deletedMs.set(id, this.time.nowMs());
     } else if (known !== value && !(value === GONE && expiring.has(known))) {
       this.violate(ticket, `one stamp has two values: ${known} and ${value}`, stamp);
-    } else if (known !== value && this.time.nowMs() < (expiring.get(known) as Expiry).fromMs) {
+    } else if (known !== value && this.time.nowMs() < this.earliestMs(expiring.get(known) as Expiry)) {
       this.violate(ticket, `gone before its time: ${known}`, stamp);
     }
-    if (ticket.atMs > (expiry?.byMs ?? Number.POSITIVE_INFINITY))
+    if (expiry !== undefined && ticket.atMs > expiry.byMs + this.time.offMs(ticket.atMs))
       this.violate(ticket, `read after its time: ${value}`, stamp);
+  }
+
+  /** The true time from which some clock may have taken a value for expired. */
+  private earliestMs({ sinceMs, fromMs }: Expiry): number {
+    return fromMs - this.time.offMs(sinceMs);
+  }
+
+  private countExpiry(expiry: Expiry | undefined): void {
+    if (expiry === undefined) return;
+    const nowMs = this.time.nowMs();
+    this.checks.count("expiry", nowMs >= this.earliestMs(expiry) && nowMs <= expiry.byMs + this.time.offMs(nowMs));
   }
 
   /**
@@ -321,18 +400,20 @@ export class Checker {
   }
 
   private violate(ticket: Ticket, what: string, stamp: Stamp | undefined): void {
-    this.violations.push(`${ticket.name}: ${what} (${textOf(stamp)}, expected at least ${textOf(ticket.floor)})`);
+    this.violations.push(
+      `${ticket.name}: ${what} (${textOf(stamp)}, expected at least ${textOf(this.floorOf(ticket))})`,
+    );
   }
 
   private historyOf(key: number): KeyHistory {
     const known = this.keys.get(key);
     if (known !== undefined) return known;
-    const held = new Map([...this.owners.groupsOf(key).keys()].map((among) => [among, []]));
     const sets = { values: new Map(), attempted: new Map<string, number>(), expiring: new Map<string, Expiry>() };
     const history = {
-      held,
+      held: [],
       deletedMs: new Map<string, number>(),
-      answered: new Map<string, number>(),
+      answered: new Map<string, Answered>(),
+      retried: new Set<Answered>(),
       written: [],
       ...sets,
       vanishings: new Set<Vanishing>(),
@@ -341,6 +422,11 @@ export class Checker {
     this.keys.set(key, history);
     return history;
   }
+}
+
+/** Whether every read that must see `b` must see `a`, which is no lower. */
+function implies(a: Held, b: Held): boolean {
+  return a.among === b.among && a.count === b.count && (a.era ?? 0) >= (b.era ?? 0) && !isBelow(a.stamp, b.stamp);
 }
 
 function later(a: Stamp | undefined, b: Stamp | undefined): Stamp | undefined {

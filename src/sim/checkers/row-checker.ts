@@ -137,6 +137,7 @@ export class RowChecker {
   }
 
   private checkShape(asked: PageAsked, { cells, next }: Page): void {
+    this.checker.checks.count("rangeShape");
     if (cells.length > asked.cellsMax)
       this.violate(asked, `${cells.length} cells, and ${asked.cellsMax} were asked for`);
     const direction = asked.isReverse ? -1 : 1;

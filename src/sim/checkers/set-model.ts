@@ -5,7 +5,7 @@
 import type { View } from "../../core/crdt/lattice.js";
 import type { Change } from "../script/script.js";
 import type { Attempt, ClientOperation, Model, ModelWorld } from "./model.js";
-import { type AddedValue, jsonValueOf, ObservedRemoveModel } from "./model.js";
+import { type AddedValue, expectedOf, jsonValueOf, ObservedRemoveModel } from "./model.js";
 
 /** `AddedValue.place` of all elements: a set has no fields. */
 const HERE = "";
@@ -27,9 +27,10 @@ export class SetModel implements Model {
     const model = this.modelOf(asked.key);
     const turn = model.turns.next();
     const met = model.metBy(asked.key, asked.parts);
+    const expected = expectedOf(this.world, "elementKept", asked, model.addings);
     return (view) => {
       const shown = this.shownTo(asked, view);
-      for (const adding of met.keys())
+      for (const adding of expected())
         if (!shown.has(adding.value) && !model.mayBeRemoved(adding))
           this.violate(asked, `lost an element: ${adding.value}`);
       const seen = [...shown].flatMap((element) => this.onShown(asked, model, element, turn));
@@ -72,6 +73,7 @@ export class SetModel implements Model {
   ): readonly AddedValue[] {
     const element = { place: HERE, value };
     const shown = model.shownBy(asked, element, turn);
+    this.world.checks.count("elementGone");
     if (shown.length === 0) {
       const what = model.wasWritten(element) ? "read what had been removed" : "read what nobody added";
       this.violate(asked, `${what}: ${value}`);

@@ -12,7 +12,7 @@ import type { View } from "../../core/crdt/lattice.js";
 import { utf8 } from "../../util/bytes.js";
 import type { Change } from "../script/script.js";
 import type { Acknowledgement, Attempt, ClientOperation, Known, Model, ModelWorld } from "./model.js";
-import { mustSee, Turns } from "./model.js";
+import { expectedOf, mustSee, Turns } from "./model.js";
 import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
 
 interface Expiry {
@@ -30,7 +30,7 @@ interface Value {
   readonly sinceMs: number;
   /** The number of tries that were not refused. With an id, all tries are one write. */
   tries: number;
-  /** When the value may expire at the earliest, and must have expired at the latest, in true time. */
+  /** The earliest and the latest expiry among the tries. */
   expiry: Expiry;
   /** Owners that acknowledged the value, or store it since a read repair. */
   held: readonly OwnerCount[] | undefined;
@@ -69,16 +69,16 @@ export class SiblingsModel implements Model {
   constructor(private readonly world: ModelWorld) {}
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
-    const { owners } = this.world;
     const model = this.modelOf(asked.key);
     const turn = this.turns.next();
     const atMs = this.world.nowMs();
-    const expected = [...model.live].filter(({ held }) => held && owners.mustMeet(asked.key, held, asked.parts));
+    const expected = expectedOf(this.world, "siblingKept", asked, model.live);
     return (view) => {
-      const shown = this.shownTo(asked, model, view, turn);
-      for (const value of expected) {
+      const shown = this.shownTo(asked, model, view, turn, atMs);
+      for (const value of expected()) {
         if (value.successors > 0 || shown.has(value)) continue;
-        if (this.world.nowMs() < value.expiry.fromMs) this.violate(asked, `lost a sibling: ${value.text}`);
+        if (this.world.nowMs() + this.world.clocksOffMs(value.sinceMs) < value.expiry.fromMs)
+          this.violate(asked, `lost a sibling: ${value.text}`);
         else this.world.noted.add(SIBLING_EXPIRED);
       }
       if (isRepaired) for (const value of shown) value.held = heldByMore(value.held ?? [], asked.parts);
@@ -119,7 +119,8 @@ export class SiblingsModel implements Model {
         // before, an earlier try may be the one that happened.
         const isKnown = !isBlindDelete && (value === undefined || value.tries === 1);
         for (const [old, shown] of isKnown ? seen : [])
-          if (!this.mayHaveTwoStamps(old, shown)) old.replaced.push({ turn, parts, known: shown.known });
+          if (this.world.checks.count("siblingGone", this.mayHaveTwoStamps(old, shown)))
+            old.replaced.push({ turn, parts, known: shown.known });
         for (const old of certain) old.replaced.push({ turn, parts });
         if (value !== undefined) value.held = heldByMore(value.held ?? [], parts);
         const own = value === undefined ? [] : [[value, { atMs, known: knownBy(value, parts) }] as const];
@@ -135,7 +136,7 @@ export class SiblingsModel implements Model {
     };
   }
 
-  private shownTo(asked: ClientOperation, model: KeyModel, { contents }: View, turn: number): Set<Value> {
+  private shownTo(asked: ClientOperation, model: KeyModel, { contents }: View, turn: number, atMs: number): Set<Value> {
     const shown = new Set<Value>();
     for (const content of contents) {
       const text = Buffer.from(content.value).toString();
@@ -146,7 +147,10 @@ export class SiblingsModel implements Model {
       }
       if (shown.has(value)) this.violate(asked, `read one value twice: ${text}`);
       shown.add(value);
-      if (this.world.nowMs() > value.expiry.byMs) this.violate(asked, `read what had expired: ${text}`);
+      const overdueMs = this.world.nowMs() - value.expiry.byMs;
+      const isOverdue = overdueMs > 0 && overdueMs > this.world.clocksOffMs(atMs);
+      if (value.expiry !== NEVER) this.world.checks.count("siblingExpiry", overdueMs > 0 && !isOverdue);
+      if (isOverdue) this.violate(asked, `read what had expired: ${text}`);
       if (mustSee(this.world.owners, value.replaced, asked, turn))
         this.violate(asked, `read what had been replaced: ${text}`);
     }
@@ -159,19 +163,15 @@ export class SiblingsModel implements Model {
    */
   private mayHaveTwoStamps({ isNamed, sinceMs, tries }: Value, shown: Shown): boolean {
     const { nowMs, clocksOffMs, idKeptMs, carrierAgeMaxMs } = this.world;
+    if (!isNamed || tries <= 1) return false;
     // Owners agree on an id before they forget it, and then they send both stamps.
-    const isForgotten = nowMs() - sinceMs >= idKeptMs - clocksOffMs && nowMs() - shown.atMs >= carrierAgeMaxMs;
-    return isNamed && tries > 1 && isForgotten;
+    return nowMs() - sinceMs >= idKeptMs - clocksOffMs(sinceMs) && nowMs() - shown.atMs >= carrierAgeMaxMs;
   }
 
-  /**
-   * Records when a value expires. Nodes may decide on expiry by different clocks, and each try has an expiry time of
-   * its own.
-   */
+  /** Records when a value expires. Each try has an expiry time of its own. */
   private expire(value: Value, expiresAtMs: number): void {
-    const { clocksOffMs } = this.world;
-    const former = value.tries === 1 ? expiresAtMs : value.expiry.fromMs + clocksOffMs;
-    value.expiry = { fromMs: Math.min(former, expiresAtMs) - clocksOffMs, byMs: expiresAtMs + clocksOffMs };
+    const former = value.tries === 1 ? expiresAtMs : value.expiry.fromMs;
+    value.expiry = { fromMs: Math.min(former, expiresAtMs), byMs: expiresAtMs };
   }
 
   /** The value that a write sets. All tries of a write with an id are one value. */

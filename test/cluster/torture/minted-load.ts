@@ -7,11 +7,13 @@
  * "named counter" have an idempotency key: each is retried at any node until it is acknowledged, and must count once.
  * So the value of these counters is known exactly.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { DEFAULT_LIMITS, type Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { type Models, modelsOf } from "../../../src/sim/checkers/all-models.js";
+import { Checks } from "../../../src/sim/checkers/checks.js";
 import type { Attempt, ClientOperation, Model } from "../../../src/sim/checkers/model.js";
 import type { Owners } from "../../../src/sim/checkers/owners.js";
 import type { Change } from "../../../src/sim/script/script.js";
@@ -84,7 +86,8 @@ export class MintedLoad {
       violations: cluster.violations,
       noted: new Set(),
       nowMs: Date.now,
-      clocksOffMs: 0,
+      checks: new Checks(),
+      clocksOffMs: () => 0,
       ...DEFAULT_LIMITS,
     });
     this.keys = KINDS.flatMap((kind) => Array.from({ length: KEYS_OF_KIND }, () => kind)).map((kind, number) => {

@@ -63,8 +63,10 @@ function pauseMs(random: Random, most: number): number {
   return Math.round(PAUSE_MS_MIN * (most / PAUSE_MS_MIN) ** fraction(random));
 }
 
+export const CLOCK_OFFSET_MS_MAX = 60_000;
+
 /** A clock's error: in most cases within the limit, sometimes so large that the node must stop coordinating. */
 export function clockOffsetMs(random: Random): number {
-  const most = happens(random, 0.2) ? 60_000 : 0.4 * CLOCK_SKEW_MS_MAX;
+  const most = happens(random, 0.2) ? CLOCK_OFFSET_MS_MAX : 0.4 * CLOCK_SKEW_MS_MAX;
   return below(random, 2 * most) - most;
 }

@@ -1,4 +1,5 @@
 /** One torture run: a cluster with clients and faults, and at the end the proof that no acknowledged write was lost. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { Owners } from "../../../src/sim/checkers/owners.js";
 import { Checker } from "../../../src/sim/checkers/registers.js";
@@ -7,6 +8,7 @@ import { AgreedLoad } from "./agreed-load.js";
 import { Availability } from "./availability.js";
 import { BankLoad } from "./bank-load.js";
 import { AGREED_BUCKET, TorturedCluster } from "./cluster.js";
+import { Excuses } from "./excuses.js";
 import { Load } from "./load.js";
 import { MintedLoad } from "./minted-load.js";
 import { apart } from "./replicas.js";
@@ -42,7 +44,8 @@ export async function torture({ minutes, seed, nodes, say }: TortureOptions): Pr
   const durability = happens(random.fork("durability"), OS_SHARE) ? "os" : "group";
   const cluster = await TorturedCluster.create({ nodes, replication: Math.min(REPLICATION, nodes), durability });
   const { violations } = cluster;
-  const checker = new Checker(new Owners(cluster.shape.replication, true));
+  const excuses = new Excuses();
+  const checker = new Checker(new Owners(cluster.shape.replication, excuses), undefined, excuses);
   const availability = new Availability();
   let fault: string | undefined;
   const load = new Load({ cluster, checker, availability, fault: () => fault });
@@ -56,7 +59,7 @@ export async function torture({ minutes, seed, nodes, say }: TortureOptions): Pr
       [...registerReadings(checker, violations), ...mintedLoad.readings(), ...agreedLoad.readings()],
       tryMsMax,
     );
-  const torturer = new Torturer(cluster, checker, sweepAll, say);
+  const torturer = new Torturer(cluster, excuses, sweepAll, say);
   let equalMs: number | undefined;
   const untilMs = performance.now() + minutes * MINUTE_MS;
   try {

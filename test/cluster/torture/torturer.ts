@@ -5,11 +5,12 @@
  * Data is damaged (wiped, flipped bits, or lost with the power under `os`) at one owner at a time, and only after
  * every key was read at ALL: no store survives the loss of all copies.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Checker } from "../../../src/sim/checkers/registers.js";
 import { below, between, happens, pick, SeededRandom, shuffled } from "../../../src/util/seeded-random.js";
 import { flipBit } from "./bit-rot.js";
 import type { TorturedCluster } from "./cluster.js";
+import type { Excuses } from "./excuses.js";
 import type { Member } from "./member.js";
 import { losePower } from "./power-loss.js";
 import { isRotten } from "./replicas.js";
@@ -49,7 +50,7 @@ export class Torturer {
 
   constructor(
     private readonly cluster: TorturedCluster,
-    private readonly checker: Checker,
+    private readonly excuses: Excuses,
     /** Reads every key at ALL; returns what could not be read in this time. */
     private readonly sweep: (tryMsMax: number) => Promise<string | undefined>,
     private readonly say: (sentence: string) => void,
@@ -94,7 +95,7 @@ export class Torturer {
       case "bit rot":
         return this.rot(episode);
       case "clock":
-        return this.setClock(episode);
+        return this.excuses.whileClockIsWrong(() => this.setClock(episode));
       case "storm":
         return this.storm(episode);
       default:
@@ -244,9 +245,7 @@ export class Torturer {
         this.say(flipBit(random, member.dataDir));
         this.did("flips");
       }
-      this.checker.owners.blind = 1;
-      const damage = await this.whyNotRepaired(member);
-      this.checker.owners.blind = 0;
+      const damage = await this.excuses.whileBlind(() => this.whyNotRepaired(member));
       if (damage === undefined) continue;
       this.say(damage);
       this.did("stores beyond repair");

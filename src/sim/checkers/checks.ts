@@ -1,0 +1,91 @@
+/**
+ * The checks of a simulated run, and how often each was made or excused.
+ *
+ * A check is *made* when an answer could have failed it. It is *excused* when the promise would have applied, but a
+ * fault or a documented limit has lifted it. A run that passes says nothing about a check that it has never made.
+ */
+
+export const CHECKS = {
+  majority: "registers: a write to a majority is seen",
+  minority: "registers: a write to a minority is seen",
+  hinted: "registers: a write at ANY arrives",
+  origin: "registers: a value was written, and has its own stamp",
+  aboveContext: "registers: a write is stamped above its context",
+  taken: "registers: a delete removes only what it has seen",
+  lateWrite: "registers: a retried put stays below later writes",
+  expiry: "registers: a value expires on time",
+  staysExpired: "registers: an expired value stays away",
+  rangeShape: "ranges: a page is in order and within its bounds",
+  rangeGap: "ranges: a missing cell was deleted or has expired",
+  clearCovers: "clears: a clear covers earlier cells",
+  putAfterClear: "clears: a later put survives",
+  retryAfterClear: "clears: a later put survives when it is retried",
+  siblingKept: "siblings: a value stays until it is replaced",
+  siblingGone: "siblings: a replaced value stays away",
+  siblingExpiry: "siblings: a value expires on time",
+  counterBounds: "counters: each addition counts once",
+  counterRises: "counters: a sum of increments never falls",
+  elementKept: "sets: an element stays until it is removed",
+  elementGone: "sets: an element was added and not removed",
+  fieldKept: "maps: a field stays until it is removed",
+  fieldGone: "maps: a field was set and not removed",
+  wholeEdit: "maps: an edit is seen whole",
+  indexItems: "indexes: items match and are in order",
+  indexKeys: "indexes: a query has each matching key",
+  indexEntries: "indexes: the entries are those of the rows",
+  feedOrder: "feeds: a key never goes back",
+  feedWatermark: "feeds: all from before the watermark has come",
+  feedCursor: "feeds: a cursor stays valid",
+  feedMirror: "feeds: in the end a mirror has what reads find",
+  deadline: "cluster: a request is answered once, by its deadline",
+  memory: "cluster: memory stays within its limits",
+  doubt: "cluster: a store trusts a sound disk",
+  settled: "cluster: a change of the layout ends",
+  converged: "cluster: in the end all replicas are ready and equal",
+  collected: "cluster: in the end all tombstones are collected",
+  writable: "cluster: in the end each key can be read and written",
+} as const;
+
+export type Check = keyof typeof CHECKS;
+
+export interface CheckCount {
+  made: number;
+  excused: number;
+}
+
+export type CheckCounts = Partial<Record<Check, CheckCount>>;
+
+export class Checks {
+  readonly counts: CheckCounts = {};
+
+  /** Counts a check, and returns whether it is to be made. */
+  count(check: Check, isExcused = false): boolean {
+    this.countOf(check)[isExcused ? "excused" : "made"]++;
+    return !isExcused;
+  }
+
+  /** Adds the counts of a run. */
+  add(counts: CheckCounts): void {
+    for (const [check, { made, excused }] of Object.entries(counts)) {
+      const sum = this.countOf(check as Check);
+      sum.made += made;
+      sum.excused += excused;
+    }
+  }
+
+  /** All checks with their promises, in the order of `CHECKS`. */
+  get all(): (CheckCount & { readonly promise: string })[] {
+    return Object.entries(CHECKS).map(([check, promise]) => {
+      return { promise, made: 0, excused: 0, ...this.counts[check as Check] };
+    });
+  }
+
+  get neverMade(): string[] {
+    return this.all.flatMap(({ promise, made }) => (made === 0 ? promise : []));
+  }
+
+  private countOf(check: Check): CheckCount {
+    this.counts[check] ??= { made: 0, excused: 0 };
+    return this.counts[check];
+  }
+}

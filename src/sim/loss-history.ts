@@ -1,0 +1,158 @@
+/**
+ * The copies that disks have lost in a run: at which node, of which keys, and until when.
+ *
+ * A loss lasts from its fault until the node has recovered. It excuses only writes of its keys that began before its
+ * end. The end of a loss begins a new *era*, and the checkers keep each write with the era in which it began.
+ */
+import type { NodeId } from "../core/ports.js";
+import { ALL_HINTS, partsOfHintKey } from "../core/replica/hint-index.js";
+import { ALL_ROWS, isSoundRecord, keyOfRow, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
+import { bytesToMapKey, equalBytes } from "../util/bytes.js";
+import { keyOf } from "./cells.js";
+import type { Losses } from "./checkers/owners.js";
+import { SIM_ROWS_MAX } from "./invariants.js";
+import type { SimCluster } from "./sim-cluster.js";
+
+/**
+ * `empty`: the disk was replaced, or is gone. `doubtful`: it has lost an unknown part of its records. `damaged`: one
+ * record cannot be read. `unnoticed`: one record is gone, and its node answers that it has none.
+ */
+type LossKind = "empty" | "doubtful" | "damaged" | "unnoticed";
+
+interface Loss {
+  readonly node: NodeId;
+  readonly kind: LossKind;
+  /** The keys, as map keys. A key stands for all its cells. */
+  readonly keys: Set<string>;
+  readonly isOver: () => boolean;
+  /** The true time of the fault, and how often the node had been started by then. */
+  readonly fromMs: number;
+  readonly starts: number;
+  /** The last era and the true time of the end. Both are infinite while the loss lasts. */
+  lastEra: number;
+  untilMs: number;
+}
+
+const LASTING = { lastEra: Number.POSITIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };
+
+export class LossHistory implements Losses {
+  era = 0;
+  private readonly losses: Loss[] = [];
+  private readonly names = new Map<number, string>();
+  private readonly droppedHints = new Map<NodeId, number>();
+  /** The last era in which a node has dropped a hint with a reason. */
+  private lastHintEra = -1;
+
+  /** `mayDropHints` tells whether limits or clocks give the nodes a reason to drop hints now. */
+  constructor(
+    private readonly cluster: SimCluster,
+    private readonly mayDropHints: () => boolean,
+  ) {}
+
+  /** A disk is about to lose any of its rows and hints. That lasts until its node is ready and `hasEnded`. */
+  onDisk(node: NodeId, kind: "empty" | "doubtful", hasEnded: () => boolean = () => true): void {
+    const keys = new Set(this.keysAt(node));
+    const isOver = () => {
+      for (const key of this.keysAt(node)) keys.add(key);
+      return this.isReady(node) && hasEnded();
+    };
+    this.begin({ node, kind, keys, isOver });
+  }
+
+  /** A disk has lost one row. That lasts until it has what the other disks have. */
+  onRow(node: NodeId, kind: "damaged" | "unnoticed", row: Uint8Array): void {
+    const { cluster } = this;
+    const isOver = () => {
+      const own = cluster.disk(node).peek(row);
+      const holders = cluster.ids.map((id) => cluster.disk(id)).filter((disk) => disk.holds(bytesToMapKey(row)));
+      if (own === undefined) return holders.length === 0 || !this.mayOwn(node, row);
+      return isSoundRecord(row, own) && holders.every((disk) => equalBytes(disk.peek(row) ?? own, own));
+    };
+    this.begin({ node, kind, keys: new Set([nameOf(row)]), isOver });
+  }
+
+  /**
+   * A request that began at `begunMs` has succeeded. It may have counted a disk that was lost meanwhile. If that node runs
+   * again, it may have copied the key from the others before they had the write (docs/known-problems.md).
+   */
+  onAcknowledged(key: number, begunMs: number): void {
+    const { cluster } = this;
+    const name = this.nameOfKey(key);
+    for (const { node, kind, starts } of this.losses.filter(
+      ({ fromMs, keys }) => fromMs >= begunMs && keys.has(name),
+    )) {
+      if (kind === "damaged" || kind === "unnoticed" || !cluster.runs(node) || cluster.startsOf(node) === starts)
+        continue;
+      const rows = cluster.ids.flatMap((id) => cluster.disk(id).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX));
+      for (const row of new Map(rows.map((row) => [bytesToMapKey(row), row])).values()) {
+        if (nameOf(row) === name) this.onRow(node, "unnoticed", row);
+      }
+    }
+  }
+
+  /** Ends the losses from which their nodes have recovered, and notes dropped hints. */
+  look(): void {
+    const { cluster } = this;
+    for (const loss of this.losses) {
+      if (loss.lastEra < this.era || !loss.isOver()) continue;
+      loss.lastEra = this.era++;
+      loss.untilMs = cluster.clock.wallMs();
+    }
+    for (const node of cluster.ids) {
+      const meter = cluster.meter(node);
+      const dropped = meter.sum("murmur_hints_expired_total") + meter.sum("murmur_hints_dropped_total");
+      if (dropped > (this.droppedHints.get(node) ?? 0) && this.mayDropHints()) this.lastHintEra = this.era++;
+      this.droppedHints.set(node, dropped);
+    }
+  }
+
+  hasLostCopy(key: number, sinceEra: number): boolean {
+    return this.losses.some(({ lastEra, keys }) => lastEra >= sinceEra && keys.has(this.nameOfKey(key)));
+  }
+
+  hasLostHint(key: number, sinceEra: number): boolean {
+    return this.lastHintEra >= sinceEra || this.hasLostCopy(key, sinceEra);
+  }
+
+  hasBlindOwner(key: number, sinceEra: number): boolean {
+    return this.losses.some(
+      ({ kind, lastEra, keys }) => kind === "unnoticed" && lastEra >= sinceEra && keys.has(this.nameOfKey(key)),
+    );
+  }
+
+  /** The losses that had not ended before this true time. */
+  since(sinceMs: number): readonly Pick<Loss, "node" | "kind" | "keys">[] {
+    return this.losses.filter(({ untilMs }) => untilMs >= sinceMs);
+  }
+
+  private begin(loss: Pick<Loss, "node" | "kind" | "keys" | "isOver">): void {
+    const { cluster } = this;
+    this.losses.push({ ...loss, fromMs: cluster.clock.wallMs(), starts: cluster.startsOf(loss.node), ...LASTING });
+  }
+
+  private mayOwn(node: NodeId, row: Uint8Array): boolean {
+    const { old, phase } = this.cluster.topology;
+    return (
+      phase !== "stable" ||
+      old.owners[placementOfRow(row)]?.[partitionOfRow(row, old.partitions)]?.includes(node) === true
+    );
+  }
+
+  private isReady(node: NodeId): boolean {
+    return this.cluster.runs(node) && this.cluster.member(node).describe().rebuilding === 0;
+  }
+
+  private keysAt(node: NodeId): string[] {
+    const keysIn = ({ from, to }: typeof ALL_ROWS) => this.cluster.disk(node).keys(from, to, SIM_ROWS_MAX);
+    return [...keysIn(ALL_ROWS), ...keysIn(ALL_HINTS).map((key) => partsOfHintKey(key).row)].map(nameOf);
+  }
+
+  private nameOfKey(key: number): string {
+    if (!this.names.has(key)) this.names.set(key, bytesToMapKey(keyOf(key)));
+    return this.names.get(key) as string;
+  }
+}
+
+function nameOf(row: Uint8Array): string {
+  return bytesToMapKey(keyOfRow(row));
+}

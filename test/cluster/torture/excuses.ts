@@ -1,0 +1,61 @@
+/** What the checkers allow for in a torture run, which knows less about its disks and clocks than a simulation does. */
+
+import type { Losses } from "../../../src/sim/checkers/owners.js";
+import type { RunTime } from "../../../src/sim/checkers/registers.js";
+import { REFRESH_MS } from "../../../src/sim/client-clocks.js";
+import { CLOCK_SKEW_MS_MAX } from "./cluster.js";
+import { CLOCK_OFFSET_MS_MAX } from "./schedule.js";
+
+/** A killed node stamps ahead by a quarter of this. The rest is for a client that has copied a clock on a busy machine. */
+const STAMPS_AHEAD_MS = CLOCK_SKEW_MS_MAX;
+
+export class Excuses implements Losses, RunTime {
+  era = 0;
+  private lastBlindEra = -1;
+  private clocksRightSinceMs = 0;
+
+  /** Runs `work`, during which a node may lack keys without knowing it. */
+  async whileBlind<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.lastBlindEra = Number.POSITIVE_INFINITY;
+    const result = await work();
+    this.lastBlindEra = this.era++;
+    return result;
+  }
+
+  async whileClockIsWrong(work: () => Promise<void>): Promise<void> {
+    this.clocksRightSinceMs = Number.POSITIVE_INFINITY;
+    await work();
+    this.clocksRightSinceMs = Date.now();
+  }
+
+  /** Only writes to a majority must survive. */
+  hasLostCopy(): boolean {
+    return true;
+  }
+
+  hasLostHint(): boolean {
+    return true;
+  }
+
+  hasBlindOwner(_key: number, sinceEra: number): boolean {
+    return this.lastBlindEra >= sinceEra;
+  }
+
+  nowMs(): number {
+    return Date.now();
+  }
+
+  /** A time to live counts from the arrival of its request, which a pause may delay, so expiry is not timed. */
+  offMs(): number {
+    return Number.POSITIVE_INFINITY;
+  }
+
+  latestStampMs(atMs: number): number {
+    return atMs + STAMPS_AHEAD_MS;
+  }
+
+  /** A wrong clock lives on in the copies of clients, and in its stamps until their time has come. */
+  mayHideDelay(begunMs: number): boolean {
+    return begunMs < this.clocksRightSinceMs + Math.max(REFRESH_MS, CLOCK_OFFSET_MS_MAX);
+  }
+}
