@@ -82,6 +82,7 @@ export class AgreedClients {
     for (const { kind } of leftovers) noted.add(LEFTOVER_PROBES[kind]);
     const [first] = leftovers;
     if (first !== undefined) return `${first.place} still has ${first.kind}`;
+    this.host.checks.count("agreedTidy");
     return [...this.gapsMs.keys()].flatMap((load) => load.whyUnreadable(this.reader, deadlineMs) ?? [])[0];
   }
 

@@ -143,7 +143,7 @@ class Simulation {
     const { owners, noted } = this;
     const { violations, checks } = this.checker;
     const models = modelsOf({ ...limits, ...time, owners, violations, checks, noted });
-    this.logChecker = new ClusterLogChecker(violations, noted);
+    this.logChecker = new ClusterLogChecker(violations, noted, checks);
     this.rows = new RowChecker(script, this.checker, models.counter, this.noted);
     this.modelledKeys = new ModelledKeys(script, this.cluster, this.owners, models, LAST_DEADLINE_MS);
     this.workload = new Workload({
@@ -235,7 +235,8 @@ class Simulation {
       noted,
       random: new SimRandom(`${script.seed}/agreed`),
       violations: this.checker.violations,
-      clocksOffMs: () => this.faults.clocks.offMs(0),
+      checks: this.checker.checks,
+      clocksOffMs: (sinceMs: number) => this.faults.clocks.offMs(sinceMs),
       serves: (node: NodeId) => this.serves(node),
       say: (line: string) => this.say(line),
     };

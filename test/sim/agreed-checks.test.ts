@@ -1,15 +1,17 @@
 /** The checks of transactions, agreed expiry and the cluster log object to wrong answers, and ordinary seeds reach them. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ClusterState } from "../../src/core/cluster-log/state.js";
 import { Ledger } from "../../src/sim/agreed/ledger.js";
 import { Seat } from "../../src/sim/agreed/seat.js";
+import { Checks } from "../../src/sim/checkers/checks.js";
 import { ClusterLogChecker } from "../../src/sim/checkers/cluster-log.js";
 import { drawScript } from "../../src/sim/script/draw.js";
 import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 
-const newHost = () => ({ violations: [] as string[], noted: new Set<string>() });
+const newHost = () => ({ violations: [] as string[], checks: new Checks(), noted: new Set<string>() });
 
 /** What the ledger says of these answers, after a call 0 has begun that writes the accounts a and b. */
 function verdictOn(...answers: ("refused" | [a: string, b: string, versionUs: number])[]): string {
@@ -55,8 +57,8 @@ test("an agreed value expires once, at a time that some clock allows", () => {
 });
 
 test("two nodes may have different entries at one place only in different cluster logs", () => {
-  const { violations, noted } = newHost();
-  const checker = new ClusterLogChecker(violations, noted);
+  const { violations, noted, checks } = newHost();
+  const checker = new ClusterLogChecker(violations, noted, checks);
   const cluster = new SimCluster({
     seed: 1,
     hasLog: true,

@@ -59,6 +59,7 @@ export class Appends implements AgreedLoad {
 
   private check(name: string, history: string, before: string): void {
     this.host.say(`${name}: ${endOf(history)}`);
+    if (before !== "") this.host.checks.count("agreedHistory");
     this.history.check(name, history, before);
   }
 }

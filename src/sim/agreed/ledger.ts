@@ -36,7 +36,7 @@ export class Ledger {
   private readonly calls: Call[] = [];
 
   constructor(
-    private readonly host: Pick<AgreedHost, "violations" | "noted">,
+    private readonly host: Pick<AgreedHost, "violations" | "checks" | "noted">,
     accounts: readonly string[],
   ) {
     this.accounts = new Map(accounts.map((key) => [key, new History(host.violations)]));
@@ -71,6 +71,7 @@ export class Ledger {
     if (accounts.length < this.accounts.size || amounts.length === 0) return;
     // With two accounts this may be a commit, whose values come from the client and prove nothing.
     if (accounts.length > 2) this.host.noted.add(LEDGER_PROBES.sum);
+    if (accounts.length > 2) this.host.checks.count("transactionSum");
     const sum = amounts.reduce((a, b) => a + b);
     if (sum !== 0) this.host.violations.push(`${name}: the sum of the accounts has changed (by ${sum})`);
   }
@@ -78,6 +79,7 @@ export class Ledger {
   private checkWhole(name: string, found: readonly Found[]): void {
     const booked = new Map(found.map(({ key, text }) => [key, bookingsIn(text)]));
     for (const number of new Set([...booked.values()].flatMap((bookings) => [...bookings.keys()]))) {
+      if (found.length > 1) this.host.checks.count("transactionWhole");
       const lacking = (this.calls[number] as Call).keys.find((key) => booked.get(key)?.has(number) === false);
       if (lacking !== undefined)
         this.host.violations.push(`${name}: a part of a transaction is missing (call ${number} in ${lacking})`);
@@ -92,6 +94,7 @@ export class Ledger {
       call.isMade = true;
       if (call.isRefused) violations.push(`${name}: a refused transaction has committed (call ${number})`);
       if (number !== numbers.at(-1)) continue;
+      if (call.versionUs !== undefined) this.host.checks.count("transactionOnce");
       call.versionUs ??= versionUs;
       if (call.versionUs !== versionUs) violations.push(`${name}: a transaction has counted twice (call ${number})`);
     }

@@ -11,16 +11,18 @@ import type { Condition } from "../../core/rpc/agreement-messages.js";
 import { textOf, utf8 } from "../../util/bytes.js";
 import type { Random } from "../../util/seeded-random.js";
 import { AGREED_BUCKET } from "../cells.js";
+import type { Checks } from "../checkers/checks.js";
 import type { SimCluster } from "../sim-cluster.js";
 
 export interface AgreedHost {
   readonly cluster: SimCluster;
   readonly random: Random;
   readonly violations: string[];
+  readonly checks: Checks;
   /** Probes that no metric counts. */
   readonly noted: Set<string>;
-  /** How far any clock may have been off so far. */
-  clocksOffMs(): number;
+  /** How far any clock has been off since this true time. */
+  clocksOffMs(sinceMs: number): number;
   serves(node: NodeId): boolean;
   say(line: string): void;
 }

@@ -17,7 +17,7 @@ export interface Reservation {
   readonly expiresAtMs: number;
 }
 
-interface SeatHost extends Pick<AgreedHost, "violations" | "noted" | "clocksOffMs"> {
+interface SeatHost extends Pick<AgreedHost, "violations" | "checks" | "noted" | "clocksOffMs"> {
   /** The true time. */
   nowMs(): number;
 }
@@ -36,16 +36,22 @@ export class Seat {
     const beganMs = host.nowMs();
     const fail = (wrong: string) => host.violations.push(`${name}: ${wrong}`);
     return (found) => {
-      if (latest?.versionUs === goneUs) host.noted.add(SEAT_PROBES.stayedGone);
+      if (latest?.versionUs === goneUs) {
+        host.noted.add(SEAT_PROBES.stayedGone);
+        host.checks.count("agreedStaysExpired");
+      }
       if (found !== undefined) {
         host.noted.add(SEAT_PROBES.held);
+        host.checks.count("agreedExpiry", found.expiresAtMs < beganMs);
         if (found.versionUs <= goneUs) fail("an expired agreed value came back");
         else if (found.versionUs < (latest?.versionUs ?? 0)) fail("an agreed change was lost");
-        else if (found.expiresAtMs < beganMs - host.clocksOffMs()) fail("an agreed value outlived its time");
+        else if (found.expiresAtMs < beganMs - host.clocksOffMs(beganMs)) fail("an agreed value outlived its time");
         this.onMade(found);
       } else if (latest !== undefined) {
         host.noted.add(SEAT_PROBES.expired);
-        if (latest.expiresAtMs > host.nowMs() + host.clocksOffMs()) fail("an agreed value was gone before its time");
+        host.checks.count("agreedExpiry", latest.expiresAtMs > host.nowMs());
+        // Expiry is for good, so a clock that was ahead long ago may have caused it.
+        if (latest.expiresAtMs > host.nowMs() + host.clocksOffMs(0)) fail("an agreed value was gone before its time");
         this.goneUs = Math.max(this.goneUs, latest.versionUs);
       }
     };

@@ -2,8 +2,10 @@
  * The check of Raft's State Machine Safety in whole clusters: no two nodes ever apply different entries at one place of
  * the cluster log, and the same entries lead to the same topology.
  */
+
 import type { ClusterState } from "../../core/cluster-log/state.js";
 import type { NodeId } from "../../core/ports.js";
+import type { Checks } from "./checks.js";
 
 export const LOG_PROBES = {
   plan: "two nodes applied the same plan of the cluster log",
@@ -19,6 +21,7 @@ export class ClusterLogChecker {
   constructor(
     private readonly violations: string[],
     private readonly noted: Set<string>,
+    private readonly checks: Checks,
   ) {}
 
   /** Called when a node has stored a state as committed. `leader` is the leader that this node knows. */
@@ -43,6 +46,7 @@ export class ClusterLogChecker {
     const text = JSON.stringify(content);
     const first = this.seen.get(place) ?? { node, text };
     this.seen.set(place, first);
+    if (first.node !== node) this.checks.count("clusterLog");
     if (first.text !== text)
       this.violations.push(
         `the cluster log has forked (${place}: ${first.node} has ${first.text}, ${node} has ${text})`,
