@@ -1,10 +1,13 @@
 /** A hundred seeds, half of which change the layout: none fails, every check is made, and every probe is hit. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Checks } from "../../src/sim/checkers/checks.js";
 import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
+import { FIRST_KEY } from "../../src/sim/script/draw-changes.js";
 import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
+import type { Script, Step } from "../../src/sim/script/script.js";
 import { type RunResult, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
 
@@ -12,6 +15,36 @@ const SEEDS = 100;
 const REPEATED_EVERY = 10;
 /** Probes that these seeds need not hit. */
 const RARE: readonly string[] = ["less important work was shed"];
+
+/** What a hundred seeds draw too seldom to rely on. For each, the first few later seeds that have it run too. */
+const SELDOM_DRAWN: readonly ((script: Script) => boolean)[] = [
+  ({ shape, steps }) => shape.coalesceMs === 50 && steps.filter(addsToFirstCounter).length > 60,
+  ({ shape, steps }) =>
+    shape.feeds !== undefined && steps.some(({ deed }) => "clear" in deed && deed.clear.retries > 0),
+  ({ shape, swarm }) => shape.limits.syncFetchRowsMin === 1 && swarm.includes("wipe"),
+];
+const SEEDS_FOR_EACH = 4;
+const SEARCHED_SEEDS = 2000;
+/** Larger runs take many seconds. */
+const STEPS_MAX = 1500;
+const NODES_MAX = 7;
+
+function addsToFirstCounter({ deed }: Step): boolean {
+  return (
+    "change" in deed && deed.change.kind === "add" && !deed.change.isNamed && deed.change.key === FIRST_KEY.counter
+  );
+}
+
+function laterRunsWith(isWanted: (script: Script) => boolean): RunResult[] {
+  const runs: RunResult[] = [];
+  for (let seed = SEEDS; seed < SEARCHED_SEEDS && runs.length < SEEDS_FOR_EACH; seed++) {
+    const script = drawScript(seed);
+    if (script.steps.length <= STEPS_MAX && script.shape.nodes <= NODES_MAX && isWanted(script))
+      runs.push(simulate(script));
+  }
+  for (const { ok, seed, failure } of runs) assert.ok(ok, `seed ${seed}: ${failure}`);
+  return runs;
+}
 
 async function runsOf(first: number, seeds: number): Promise<RunResult[]> {
   const words = ["simulate", "--seed", String(first), "--seeds", String(seeds), "--once", "--json"];
@@ -25,6 +58,7 @@ async function runsOf(first: number, seeds: number): Promise<RunResult[]> {
 
 test(`${SEEDS} seeds pass, make every check and hit every probe, and every tenth repeats in another thread`, async () => {
   const runs = [...(await runsOf(1, SEEDS / 2)), ...(await runsOf(LAYOUT_SEEDS_FROM, SEEDS / 2))];
+  runs.push(...SELDOM_DRAWN.flatMap(laterRunsWith));
   const checks = new Checks();
   for (const run of runs) checks.add(run.checks);
   const hit = new Set(runs.flatMap(({ probes }) => probes));
