@@ -68,6 +68,7 @@ const RETRY_AFTER_MS = 50;
 /** A client repeats a silent write after this time, and after this share of its timeout. */
 const LATE_MS_MIN = 250;
 const LATE_SHARE = 0.25;
+/** How much later the first attempt arrives. It doubles from client to client, so that others write meanwhile. */
 const LATE_AFTER_MS = 300;
 /** Clocks drift by less than this, and deadlines are kept by the node's own clock. */
 const DRIFT_MAX = 0.001;
@@ -187,9 +188,10 @@ export class Workload {
   private deliverLate(operation: Operation, request: WriteRequest, begunMs: number): void {
     const { cluster, checker } = this.host;
     const begunUs = request.attempt?.begunUs ?? 0;
-    if (cluster.clock.wallMs() - begunMs < Math.max(LATE_MS_MIN, LATE_SHARE * request.deadlineMs)) return;
+    const repeatedAtMs = begunMs + Math.max(LATE_MS_MIN, LATE_SHARE * request.deadlineMs);
+    const delayMs = Math.max(0, repeatedAtMs - cluster.clock.wallMs()) + LATE_AFTER_MS * 2 ** operation.client;
     this.retrying++;
-    cluster.clock.after(LATE_AFTER_MS, () => {
+    cluster.clock.after(delayMs, () => {
       this.retrying--;
       const node = this.nodeFor(operation.node);
       const attempt = { begunUs, repeatedMs: undefined };
