@@ -184,6 +184,22 @@ test("when most voters have lost their disks and all members run, a new log goes
   assert.deepEqual(kindsOf(stateOf(cluster, "n1")), ["found", "bucket", "recover", "disk", "disk"]);
 });
 
+test("a new log begins when most voters are lost, and the first member has only the founding snapshot", () => {
+  const cluster = founded();
+  cluster.crash("n1");
+  cluster.wipe("n1");
+  cluster.run(15_000);
+  const leader = clusterLogOf(cluster, "n2").leader as string;
+  cluster.start("n1");
+  cluster.runUntil(() => clusterLogOf(cluster, "n1").state !== undefined);
+  cluster.crash(leader);
+  cluster.wipe(leader);
+  cluster.run(100);
+  assert.deepEqual(votersOf(cluster, "n1"), []);
+  cluster.startAll(30_000);
+  assert.equal(whyNoLeader(cluster), undefined);
+});
+
 test("a new log begins when the only voter gets back a disk from before the others had left", () => {
   const cluster = founded();
   propose(cluster, "n2", planOf(cluster, "n2", ["n2", "n3"], [], 2));

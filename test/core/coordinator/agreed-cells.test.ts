@@ -282,3 +282,15 @@ test("decided states leave together a moment later, and of each cell only the la
     OWNERS.map((owner) => [owner, [20, 30]]),
   );
 });
+
+test("no condition is refused by the remembered state alone, because another proposer may have changed it", () => {
+  for (const timeUs of [1, 2]) {
+    const made = put("a", timeUs);
+    if (answer({}).kind === "prepare") answer({});
+    assert.equal(made.reply?.status, "done");
+  }
+  const created = put("b", 3, { condition: { kind: "absent" } });
+  settled();
+  assert.equal(created.reply, undefined);
+  assert.equal(answer({}).kind, "prepare");
+});

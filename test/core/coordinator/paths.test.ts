@@ -412,6 +412,13 @@ test("a damaged row without another replica stays an error, and is never reporte
   }
 });
 
+test("an owner does not write over a row that it cannot read, which may have a newer value", () => {
+  const cluster = clusterOf();
+  assert.ok(put(cluster, "n1", "x", "ALL").ok);
+  cluster.disk("n3").flip(placeOf(cluster).row, 0);
+  assert.equal(failureOf(put(cluster, "n1", "y", "ALL")).kind, "failed");
+});
+
 test("two damaged rows of one partition are repaired one after the other", () => {
   const cluster = clusterOf({ partitions: 1 });
   const request = { bucket: "b", context: EMPTY_CONTEXT, level: "ALL", deadlineMs: DEADLINE_MS } as const;

@@ -63,3 +63,9 @@ test("each cell type has a lattice of its name", () => {
   for (const name of CELL_TYPES) assert.equal(latticeNamed(name)?.name, name);
   assert.equal(latticeNamed("row"), undefined, "a row is stored cell by cell");
 });
+
+test("of two stamps with the same time the higher actor wins, in any order of arrival", () => {
+  const low = register.mutate(undefined, changeOf(put("low"), at(1, 1n)));
+  const high = register.mutate(undefined, changeOf(put("high"), at(1, 2n)));
+  assert.deepEqual([register.merge(low, high), register.merge(high, low)], [high, high]);
+});

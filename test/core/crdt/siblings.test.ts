@@ -99,6 +99,12 @@ describe("siblings", () => {
     assert.deepEqual(owner.values, ["a", "b", "c"]);
   });
 
+  test("are all removed by a delete without a context", () => {
+    const owner = new Owner(1n);
+    for (const op of [put("a"), put("b"), DELETE]) owner.change(op);
+    assert.deepEqual(owner.values, []);
+  });
+
   test("are replaced by a write that has read them, and others stay", () => {
     const owner = new Owner(1n);
     owner.change(put("a"));

@@ -172,6 +172,14 @@ test("an owner with a full disk gets its hint when the disk has room again", () 
   cluster.runUntil(() => hintsOf(cluster) === "");
 });
 
+test("a hint stays while the disk of its owner stays full", () => {
+  const cluster = clusterOf();
+  cluster.disk("n3").fail(Number.MAX_SAFE_INTEGER, "full");
+  assert.ok(put(cluster, "n1", "ada", "x", "QUORUM").ok);
+  cluster.run(10_000);
+  assert.notEqual(hintsOf(cluster), "");
+});
+
 test("an unreadable hint does not hold up the others", () => {
   const cluster = clusterOf({ limits: { hintBatchRows: 1 } });
   lose(cluster, "n3");

@@ -1,10 +1,12 @@
 /** The rules of an acceptor, one by one. */
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
+import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
 import { NO_CHANGES } from "../../../src/core/crdt/known-changes.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
+import { AgreementJoin } from "../../../src/core/repair/agreement-join.js";
 import { Acceptor, ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
 import { encodeRecord, encodeRow } from "../../../src/core/replica/rows.js";
 import type { AgreementAnswer } from "../../../src/core/rpc/agreement-messages.js";
@@ -151,4 +153,17 @@ test("a state that was copied is told to proposers, but is no vote for a ballot 
   flush();
   assert.deepEqual(prepare(undefined).state, stateOf(at(10)));
   assert.equal(accept(at(10)), "behind");
+});
+
+test("the ballots that an owner with a new disk may have promised are refused once it has asked for the records", () => {
+  const parts = { acceptor, storage, limits: DEFAULT_LIMITS, entryAges: { nowUs: () => SANE_US }, acceptorStatus: {} };
+  const join = new AgreementJoin(
+    parts as never,
+    ["n2"],
+    () => 1n,
+    () => true,
+  );
+  join.onRequest("n2", { floorUs: 20, from: new Uint8Array(0) } as never, () => {});
+  flush();
+  assert.deepEqual([accept(at(20)), accept(at(21))], ["behind", "ok"]);
 });

@@ -23,6 +23,7 @@ class ClockBench {
   /** For each new incarnation after a start, whether it has kept its readiness. */
   readonly renewals: boolean[] = [];
   bootId = 1;
+  commitMs = 1;
   private starts = 0;
   private storage: SimStorage | undefined;
   private turn!: Turn;
@@ -34,7 +35,7 @@ class ClockBench {
   start(offsetMs = 0): this {
     const seed = new SimRandom(`lives ${this.starts++}`);
     this.nodeClock = this.clock.nodeClock({ offsetMs });
-    this.storage = new SimStorage({ clock: this.nodeClock, disk: this.disk, commitMs: 1 });
+    this.storage = new SimStorage({ clock: this.nodeClock, disk: this.disk, commitMs: this.commitMs });
     const log = { info() {}, warn() {} };
     const world: World = {
       clock: this.nodeClock,
@@ -323,4 +324,14 @@ test("if the disk cannot store the bound there is no stamp, and the next one wor
   bench.start();
   assert.equal(bench.stamp(), undefined);
   assert.notEqual(bench.stamp(), undefined);
+});
+
+test("a stamp comes although the time has passed each bound before the disk has stored it", () => {
+  const bench = new ClockBench();
+  bench.commitMs = DEFAULT_LIMITS.clockSkewMsMax;
+  bench.start();
+  let isStamped = false;
+  bench.clock.after(10 * bench.commitMs, () => assert.ok(isStamped));
+  isStamped = bench.stamp() !== undefined;
+  assert.ok(isStamped);
 });
