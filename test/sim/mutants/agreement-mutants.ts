@@ -1,6 +1,6 @@
 /**
  * Defects of agreements. Most are mistakes that others have made. The walk over
- * interleavings (src/sim/agreement-walk.ts) must kill them.
+ * interleavings (src/sim/agreement-walk.ts) must kill those that name no test.
  */
 
 import type { Mutant } from "./mutant.js";
@@ -11,34 +11,31 @@ const ACCEPTOR = "core/replica/acceptor.js";
 const COORDINATOR = "core/coordinator/agreement.js";
 const JOIN = "core/repair/agreement-join.js";
 
-export interface AgreementMutant extends Omit<Mutant, "killedBy"> {
-  /** A walk that kills it. Undefined: no walk of the record does. */
-  readonly killedBy: { readonly nodes: number; readonly seed: number } | undefined;
-}
-
-export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
+export const AGREEMENT_MUTANTS: readonly Mutant[] = [
   {
     name: "reads-do-not-settle",
     defect: "a read answers a state that may not be decided",
-    killedBy: { nodes: 5, seed: 113 },
+    walk: "agreement",
+    killedBy: ["core/coordinator/agreed-reads.test", "only one owner had accepted"],
     edits: [{ file: COORDINATOR, find: "if (isDecided)\n", replace: "if (true)\n" }],
   },
   {
     name: "too-few-decide",
     defect: "a state counts as decided though one owner less than a majority has accepted it",
-    killedBy: { nodes: 3, seed: 187 },
+    walk: "agreement",
+    killedBy: ["core/coordinator/agreed-reads.test", "only one owner had accepted"],
     edits: [{ file: PROPOSAL, find: "owners >= majority", replace: "owners >= majority - 1" }],
   },
   {
     name: "refusals-do-not-settle",
     defect: "a condition fails on a state that may not be decided",
-    killedBy: { nodes: 5, seed: 12 },
+    walk: "agreement",
     edits: [{ file: PROPOSAL, find: "if (isDecided && !this.isSent)", replace: "if (true)" }],
   },
   {
     name: "confirmed-is-a-new-version",
     defect: "a state that is only confirmed gets a new version",
-    killedBy: { nodes: 5, seed: 8 },
+    walk: "agreement",
     edits: [
       { file: JUDGE, find: "{ ...current, stamp: ballot }", replace: "{ ...current, stamp: ballot, version: ballot }" },
     ],
@@ -46,7 +43,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "reads-of-rows-alone",
     defect: "a read does not ask what owners have accepted",
-    killedBy: { nodes: 3, seed: 13 },
+    walk: "agreement",
     edits: [
       {
         file: ACCEPTOR,
@@ -58,7 +55,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "retry-over-newer",
     defect: "a change that may have been made is made again over a newer one",
-    killedBy: { nodes: 3, seed: 4 },
+    walk: "agreement",
     edits: [
       {
         file: JUDGE,
@@ -71,7 +68,8 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "retry-says-refused",
     defect: "a second attempt says that the condition fails, though the first attempt may be made",
-    killedBy: { nodes: 3, seed: 71 },
+    walk: "agreement",
+    killedBy: ["core/coordinator/agreed-cells.test", "a second attempt that finds a later version"],
     edits: [
       { file: PROPOSAL, find: "if (isDecided && !this.isSent)", replace: "if (isDecided)" },
       { file: JUDGE, find: 'isSent && request.id === undefined && isReplaced ? "unknown" : ', replace: "" },
@@ -80,7 +78,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "ordinary-writes-beside",
     defect: "some writes are merged into the rows without an agreement",
-    killedBy: { nodes: 5, seed: 13 },
+    walk: "agreement",
     edits: [
       {
         file: PROPOSAL,
@@ -93,7 +91,8 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "undecided-in-rows",
     defect: "an accepted state is stored in the row, from where syncs move it to others",
-    killedBy: { nodes: 5, seed: 113 },
+    walk: "agreement",
+    killedBy: ["core/replica/acceptor.test", "is told as undecided"],
     edits: [
       {
         file: ACCEPTOR,
@@ -106,25 +105,28 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "pruned-promise-is-forgotten",
     defect: "a record is deleted while its promise still counts",
-    killedBy: { nodes: 5, seed: 1556 },
+    walk: "agreement",
+    killedBy: ["core/replica/acceptor.test", "a record is deleted below the floor"],
     edits: [{ file: ACCEPTOR, find: "if (promised.timeUs > this.floorUs)\n", replace: "if (false)\n" }],
   },
   {
     name: "new-disk-without-floor",
     defect: "an owner with a new disk takes part at once",
-    killedBy: { nodes: 5, seed: 90 },
+    walk: "agreement",
+    killedBy: ["core/coordinator/agreed.test", "takes part again after a minute"],
     edits: [{ file: JOIN, find: "if (isFirstStore())", replace: "if (true)" }],
   },
   {
     name: "floor-is-not-told",
     defect: "the others do not refuse the ballots that an owner with a new disk may have promised",
-    killedBy: { nodes: 5, seed: 711 },
+    walk: "agreement",
+    killedBy: ["core/replica/acceptor.test", "an owner with a new disk may have promised"],
     edits: [{ file: JOIN, find: "acceptor.raiseFloor(floorUs, ", replace: "acceptor.raiseFloor(0, " }],
   },
   {
     name: "rows-by-version",
     defect: "rows are ordered by the version of their content, and not by the ballot that decided them",
-    killedBy: { nodes: 5, seed: 17 },
+    walk: "agreement",
     edits: [
       {
         file: PROPOSAL,
@@ -142,19 +144,20 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "kept-promise-answers",
     defect: "a condition is refused from what the proposer remembers of the last change",
-    killedBy: { nodes: 3, seed: 284 },
+    walk: "agreement",
+    killedBy: ["core/coordinator/agreed-cells.test", "by the remembered state alone"],
     edits: [{ file: PROPOSAL, find: "this.readWithoutPromise(promised);", replace: "this.finish(answers);" }],
   },
   {
     name: "together-on-one-state",
     defect: "changes that are decided together are all made on the state before them",
-    killedBy: { nodes: 5, seed: 10 },
+    walk: "agreement",
     edits: [{ file: JUDGE, find: "? current : state, request", replace: "? current : current, request" }],
   },
   {
     name: "answers-of-a-lost-state",
     defect: "a second attempt gives the answers of the first, whose state another one has replaced",
-    killedBy: { nodes: 5, seed: 15 },
+    walk: "agreement",
     edits: [
       {
         file: PROPOSAL,
@@ -166,7 +169,7 @@ export const AGREEMENT_MUTANTS: readonly AgreementMutant[] = [
   {
     name: "accepts-below-promise",
     defect: "an owner accepts a state under a lower ballot than it has promised",
-    killedBy: { nodes: 5, seed: 10 },
+    walk: "agreement",
     edits: [{ file: ACCEPTOR, find: "if (compareStamps(ballot, limit) < 0)", replace: "if (false)" }],
   },
 ];

@@ -1,7 +1,6 @@
 /** Defects of clears: one for each rule of core/replica/marks.ts and each step of core/coordinator/clear.ts. */
 import type { Script } from "../../../src/sim/script/script.js";
-import type { LayoutMutant } from "./layout-mutants.js";
-import type { Mutant } from "./mutant.js";
+import type { DirectedMutant, Mutant } from "./mutant.js";
 
 const CLEAR = "core/coordinator/clear.js";
 const REPLICA = "core/replica/replica.js";
@@ -26,7 +25,7 @@ export const CLEAR_MUTANTS: readonly Mutant[] = [
 ];
 
 /** These need a replica or a clock that is behind at one certain moment, so each names a directed test that fails with it. */
-export const DIRECTED_CLEAR_MUTANTS: readonly LayoutMutant[] = [
+export const DIRECTED_CLEAR_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "page-without-mark",
     defect: "a page of a range comes without the mark of its key",

@@ -4,7 +4,6 @@ import { type Mutant, withFault } from "./mutant.js";
 
 const TALLY = "core/coordinator/quorum.js";
 const WRITE = "core/coordinator/write.js";
-const REPEATED = "core/coordinator/repeated-write.js";
 const PLAN = "core/coordinator/quorum.js";
 const ASK = "core/coordinator/quorum-request.js";
 const MENDING = "core/coordinator/read-repair.js";
@@ -15,6 +14,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: "read-answers-early",
     defect:
       "a read is answered before enough owners store its value durably, and the next read may return an older one",
+    killedBy: ["core/coordinator/paths.test", "a read repairs owners that are behind"],
     edits: [
       {
         file: MENDING,
@@ -26,6 +26,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: "mend-skipped",
     defect: "a read repair counts as done, but is never sent",
+    killedBy: ["core/coordinator/paths.test", "a read repairs owners that are behind"],
     edits: [
       {
         file: MENDING,
@@ -52,6 +53,7 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: "delete-takes-the-later",
     defect: "a delete of what its client has read gets a new stamp, and removes later writes too",
+    killedBy: ["core/coordinator/deletes.test", "a later write stays, whichever clock is ahead"],
     edits: [
       {
         file: "core/coordinator/coordinator.js",
@@ -63,6 +65,7 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: "one-ack-is-enough",
     defect: "a write is acknowledged when one owner stores it, whatever its level",
+    killedBy: ["core/coordinator/paths.test", "a silent majority is a timeout"],
     edits: [
       {
         file: TALLY,
@@ -75,6 +78,7 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
     name: "refusals-count",
     defect: "an owner that refused a write counts as one that stores it",
     needs: withFault("failing disk", "damage"),
+    killedBy: ["core/coordinator/paths.test", "full disks"],
     edits: [
       {
         file: WRITE,
@@ -86,31 +90,22 @@ export const WRITE_MUTANTS: readonly Mutant[] = [
   {
     name: "beaten-counts",
     defect: "a superseded write is acknowledged, and not sent again with a higher stamp",
+    killedBy: ["core/coordinator/second-round.test", "a superseded write is acknowledged"],
     edits: [{ file: WRITE, find: "supersededByUs === 0 || isFinal", replace: "supersededByUs >= 0 || isFinal" }],
   },
   {
     name: "beaten-sent-again-as-it-was",
     defect: "the second round of a superseded write gets no higher stamp than the newer write",
+    killedBy: ["core/coordinator/second-round.test", "a superseded write is acknowledged"],
     edits: [
       { file: WRITE, find: "this.stampAndSend(supersededByUs);", replace: "this.stampAndSend(0);" },
       { file: WRITE, find: "this.parts.hybridClock.observe(by);", replace: "" },
     ],
   },
   {
-    name: "late-write-is-new",
-    defect: "a write that comes late is stamped as a new one, above what its client has written since",
-    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - sentMs > LATE_SHARE * deadlineMs", replace: "false" }],
-  },
-  {
-    name: "repeated-write-is-skipped",
-    defect: "a repeated write is acknowledged and not made, although the present value may be older",
-    edits: [
-      { file: REPEATED, find: 'return isLate(clocks, request) ? "unknown" : "older";', replace: 'return "newer";' },
-    ],
-  },
-  {
     name: "rounds-mixed-up",
     defect: "replies to the first round of a write count for its second round",
+    killedBy: ["core/coordinator/second-round.test", "a late answer to the first round"],
     edits: [{ file: WRITE, find: "if (round === this.round)", replace: "if (round <= this.round)" }],
   },
   {
@@ -140,6 +135,7 @@ export const DATACENTER_MUTANTS: readonly Mutant[] = [
     name: "local-quorum-counts-remote-owners",
     defect: "owners of another datacenter count toward LOCAL_QUORUM and LOCAL_ONE",
     needs: hasDatacenters,
+    killedBy: ["core/coordinator/plan.test", "LOCAL_QUORUM at"],
     edits: [
       {
         file: PLAN,
@@ -152,6 +148,7 @@ export const DATACENTER_MUTANTS: readonly Mutant[] = [
     name: "relay-answers-for-all",
     defect: "a relay's acknowledgement counts for all owners to which it should forward the write",
     needs: hasDatacenters,
+    killedBy: ["core/coordinator/datacenter-relay.test", "answer counts only for itself"],
     edits: [
       {
         file: "core/coordinator/datacenter-relay.js",

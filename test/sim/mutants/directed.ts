@@ -1,30 +1,46 @@
-/** Tests that each of some mutants fails the test that it names. `npm test` runs those tests without a defect. */
-import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { cpSync, writeFileSync } from "node:fs";
+/** Runs the test that a mutant names, with its defect. The ordinary runs of the tests show that it passes without. */
+import { execFile } from "node:child_process";
 import { join } from "node:path";
-import { after, test } from "node:test";
-import { changedFiles, makeBuild, removeBuild, SOUND_BUILD } from "./build.js";
+import { KEEP_LINKS, withBuild } from "./build.js";
 import type { DirectedMutant } from "./mutant.js";
 
-export function testDirected(mutants: readonly DirectedMutant[]): void {
-  // A copy of the build takes longer than most of the tests, so all mutants share one.
-  const folder = makeBuild({ name: "none", defect: "none", edits: [] });
-  cpSync(join(SOUND_BUILD, "test"), join(folder, "test"), { recursive: true });
-  after(() => removeBuild(folder));
-  for (const mutant of mutants) {
-    test(`a test kills the mutant ${mutant.name}`, () => {
-      const [file, words] = mutant.killedBy;
-      const changed = changedFiles(mutant);
-      for (const [name, text] of changed) writeFileSync(join(folder, "src", name), text);
-      const flags = ["--test-reporter=tap", `--test-name-pattern=${words}`];
-      const env = { ...process.env, NODE_TEST_CONTEXT: undefined };
-      const { stdout, stderr } = spawnSync(process.execPath, [...flags, join(folder, "test", `${file}.js`)], {
-        env,
-        encoding: "utf8",
-      });
-      for (const name of changed.keys()) cpSync(join(SOUND_BUILD, "src", name), join(folder, "src", name));
-      assert.match(stdout + stderr, new RegExp(`^not ok .*${words}[^]*?name: 'AssertionError'`, "m"));
-    });
-  }
+/** A test takes about a second. After this time it hangs, which is no kill. */
+const TEST_MS_MAX = 180_000;
+const OUTPUT_BYTES_MAX = 2 ** 26;
+/** Most of these processes end before optimising their code pays. */
+const V8_FLAGS = ["--single-threaded-gc", "--min-semi-space-size=16", "--no-opt"];
+/** The result of a test with its details, in the Test Anything Protocol. */
+const RESULT = /^( *)(?<verdict>ok|not ok) \d+ - (?<name>[^\n]*)\n.*?^\1 {2}\.\.\.$/gms;
+
+/** Why the mutant does not count as killed by its test; undefined if it does. */
+export function whyTestSpares(mutant: DirectedMutant): Promise<string | undefined> {
+  const [file, words] = mutant.killedBy;
+  const pattern = words.replace(/[^\w ]/g, "\\$&");
+  const flags = [...V8_FLAGS, ...KEEP_LINKS, "--test-reporter=tap", `--test-name-pattern=${pattern}`];
+  return withBuild(mutant, async (folder) =>
+    whyNoKill(await outputOf([...flags, join(folder, "test", `${file}.js`)]), words),
+  );
+}
+
+function outputOf(argv: readonly string[]): Promise<string> {
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined, MURMUR_FUZZ_SEED: undefined };
+  const options = { env, timeout: TEST_MS_MAX, killSignal: "SIGKILL", maxBuffer: OUTPUT_BYTES_MAX } as const;
+  return new Promise((resolve) =>
+    execFile(process.execPath, argv, options, (_, stdout, stderr) => resolve(stdout + stderr)),
+  );
+}
+
+/**
+ * A kill is a test with these words that has run and failed an assertion. Any other error may come from an edit that no
+ * longer fits the code around it.
+ */
+export function whyNoKill(output: string, words: string): string | undefined {
+  const named = [...output.matchAll(RESULT)].filter(
+    ({ groups }) => groups?.name?.includes(words) && !groups.name.includes("# SKIP"),
+  );
+  if (named.length === 0) return `no test with "${words}" in its name has run to its end:\n${output.slice(-1000)}`;
+  const failures = named.filter(({ groups }) => groups?.verdict === "not ok").map(([text]) => text);
+  if (failures.length === 0) return `it survives the test "${words}"`;
+  if (failures.some((text) => /^ *name: 'AssertionError'$/m.test(text))) return undefined;
+  return `its test fails, but not by an assertion:\n${failures[0]}`;
 }

@@ -2,7 +2,7 @@
  * Defects of feeds. Each lacks one guard of the promise that a reader misses nothing, and names a directed test that
  * fails with it.
  */
-import type { LayoutMutant } from "./layout-mutants.js";
+import type { DirectedMutant } from "./mutant.js";
 
 const ANSWERS = "core/replica/journal-answers.js";
 const CURSOR = "core/coordinator/feed-cursor.js";
@@ -14,7 +14,7 @@ const FAULTS = "core/coordinator/feed-faults.test";
 const CLEARS = "core/coordinator/feed-clears.test";
 const PAGES = "core/coordinator/feed.test";
 
-export const FEED_MUTANTS: readonly LayoutMutant[] = [
+export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "feed-without-repairs",
     defect: "what anti-entropy or a read repair stores gets no entry",

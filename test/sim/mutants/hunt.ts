@@ -1,5 +1,5 @@
 /**
- * Looks for a seed that kills a mutant, that is, whose simulation fails.
+ * Looks for a seed that kills a mutant, that is, whose simulation or walk fails.
  *
  * The seed must pass without the defect, because otherwise the failure has another cause. The recorded seed is tried
  * first, then the others, small runs before large ones.
@@ -7,12 +7,20 @@
 
 import { drawScript } from "../../../src/sim/script/draw.js";
 import type { Script } from "../../../src/sim/script/script.js";
-import { makeBuild, removeBuild, SOUND_BUILD } from "./build.js";
+import { SOUND_BUILD, withBuild } from "./build.js";
 import type { Mutant } from "./mutant.js";
 import { SeedRunner } from "./seed-runner.js";
+import type { Trial } from "./seed-worker.js";
 
-/** A mutant must be killed by one of the seeds from 1 to this. */
-export const SEEDS_MAX = 500;
+/** The scripts of the seeds from 1 to this are those of which a hunt takes the smallest. */
+const SCRIPTS = 500;
+/**
+ * A mutant that survives so many seeds has survived. Each number takes about a minute. A mutant that usually needs more
+ * than a tenth of it should name a test.
+ */
+const TRIES_MAX = { simulation: 100, transactions: 300, agreement: 3000 };
+/** Such errors come from an edit that no longer fits the code around it, and say nothing about the checkers. */
+const MISFIT = /\b(ReferenceError|TypeError|SyntaxError)\b/;
 
 export interface Kill {
   readonly seed: number;
@@ -22,22 +30,19 @@ export interface Kill {
 
 /** The build without defects. */
 export class SoundBuild {
-  private readonly runner = new SeedRunner({ folder: SOUND_BUILD, isTwice: false });
-  private readonly failures = new Map<number, string | undefined>();
-  private queue: Promise<unknown> = Promise.resolve();
+  private readonly runner = new SeedRunner(SOUND_BUILD);
+  private readonly failures = new Map<string, Promise<string | undefined>>();
+  private last: Promise<unknown> = Promise.resolve();
 
   /** Why a seed fails without a defect; undefined if it passes, as it should. */
-  async failureOf(seed: number): Promise<string | undefined> {
-    this.queue = this.queue.then(async () => {
-      if (!this.failures.has(seed)) this.failures.set(seed, await this.runner.failureOf(seed));
-    });
-    await this.queue;
-    return this.failures.get(seed);
-  }
-
-  /** The seeds that fail without a defect: bugs of the store or of the simulator. */
-  get failed(): string[] {
-    return [...this.failures].flatMap(([seed, failure]) => (failure === undefined ? [] : `seed ${seed}: ${failure}`));
+  failureOf(trial: Trial): Promise<string | undefined> {
+    const name = `${trial.walk}/${trial.seed}`;
+    const known = this.failures.get(name);
+    if (known !== undefined) return known;
+    const failure = this.last.then(() => this.runner.failureOf(trial));
+    this.failures.set(name, failure);
+    this.last = failure;
+    return failure;
   }
 
   close(): Promise<void> {
@@ -45,44 +50,60 @@ export class SoundBuild {
   }
 }
 
-export interface HuntWish {
+interface HuntOptions {
   /** The recorded seed. */
   readonly known: number | undefined;
-  readonly seedsMax: number;
-  /** As `performance.now`: no seed is started after this time. */
-  readonly endMs?: number;
-  readonly onSeed?: (seed: number) => void;
+  readonly triesMax?: number | undefined;
 }
 
-/** The first seed that kills the mutant; undefined if it survives. */
-export async function hunt(mutant: Mutant, sound: SoundBuild, wish: HuntWish): Promise<Kill | undefined> {
-  const folder = makeBuild(mutant);
-  const runner = new SeedRunner({ folder, isTwice: mutant.isErratic ?? false });
-  try {
-    for (const seed of seedsFrom(mutant, wish.known, wish.seedsMax)) {
-      if (performance.now() > (wish.endMs ?? Number.POSITIVE_INFINITY)) return undefined;
-      wish.onSeed?.(seed);
-      const failure = await runner.failureOf(seed);
-      if (failure !== undefined && (await sound.failureOf(seed)) === undefined) return { seed, by: checkerOf(failure) };
+interface HuntResult {
+  /** The first seed that kills the mutant; undefined if it survives. */
+  readonly kill: Kill | undefined;
+  readonly tries: number;
+}
+
+/** Throws if a seed fails for another reason than the mutant's defect. */
+export function hunt(mutant: Mutant, sound: SoundBuild, options: HuntOptions): Promise<HuntResult> {
+  const { walk } = mutant;
+  const { known, triesMax = TRIES_MAX[walk ?? "simulation"] } = options;
+  return withBuild(mutant, async (folder) => {
+    const runner = new SeedRunner(folder);
+    let tries = 0;
+    try {
+      for (const seed of seedsFor(mutant, known, triesMax)) {
+        tries++;
+        const failure = await runner.failureOf({ seed, walk });
+        if (failure === undefined) continue;
+        const without = await sound.failureOf({ seed, walk });
+        if (without !== undefined) throw new Error(`seed ${seed} fails without a defect too: ${without}`);
+        if (MISFIT.test(failure)) throw new Error(`the edits do not fit the code, in seed ${seed}: ${failure}`);
+        return { kill: { seed, by: checkerOf(failure) }, tries };
+      }
+      return { kill: undefined, tries };
+    } finally {
+      await runner.close();
     }
-    return undefined;
-  } finally {
-    await runner.close();
-    removeBuild(folder);
-  }
+  });
 }
 
-function* seedsFrom({ needs }: Mutant, known: number | undefined, seedsMax: number): Iterable<number> {
+function* seedsFor({ walk, needs = () => true }: Mutant, known: number | undefined, count: number): Iterable<number> {
   if (known !== undefined) yield known;
-  for (const { seed } of scriptsOf(seedsMax).filter(needs ?? (() => true))) if (seed !== known) yield seed;
+  const seeds = walk === undefined ? scripts().flatMap((script) => (needs(script) ? script.seed : [])) : upTo(count);
+  yield* seeds.filter((seed) => seed !== known).slice(0, known === undefined ? count : count - 1);
 }
 
-let drawn: readonly Script[] = [];
+function upTo(last: number): number[] {
+  return Array.from({ length: last }, (_, index) => index + 1);
+}
 
-/** The scripts of `seedsMax` seeds, small ones first: they kill as well, and take less time. */
-function scriptsOf(seedsMax: number): readonly Script[] {
-  if (drawn.length !== seedsMax) drawn = Array.from({ length: seedsMax }, (_, index) => drawScript(index + 1));
-  return drawn.toSorted((a, b) => sizeOf(a) - sizeOf(b));
+let drawn: readonly Script[] | undefined;
+
+/** Small scripts come first: they kill as well, and take less time. */
+function scripts(): readonly Script[] {
+  drawn ??= upTo(SCRIPTS)
+    .map((seed) => drawScript(seed))
+    .sort((a, b) => sizeOf(a) - sizeOf(b));
+  return drawn;
 }
 
 function sizeOf({ steps, shape }: Script): number {
@@ -100,6 +121,7 @@ export function checkerOf(failure: string): string {
     .replace(/\bn\d+(, n\d+)*/g, (nodes) => (nodes.includes(",") ? "its owners" : "a node"))
     .replace(/\b[0-9a-f]{12,}\b/g, "x")
     .replace(/\b\d+\b/g, "n")
+    .replace(/ n(,n)+/, "")
     .slice(0, TEXT_MAX);
 }
 

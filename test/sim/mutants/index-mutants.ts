@@ -1,7 +1,6 @@
 /** Defects of secondary indexes. */
 import type { Script } from "../../../src/sim/script/script.js";
-import type { LayoutMutant } from "./layout-mutants.js";
-import type { Mutant } from "./mutant.js";
+import type { DirectedMutant, Mutant } from "./mutant.js";
 
 const FIND = "core/coordinator/find.js";
 const SCAN = "core/coordinator/index-scan.js";
@@ -24,13 +23,14 @@ export const INDEX_MUTANTS: readonly Mutant[] = [
   {
     name: "query-asks-one-owner",
     defect: "a query takes the entries of one owner of each partition",
+    killedBy: ["core/coordinator/find.test", "a key that one replica has missed is found"],
     edits: [{ file: SCAN, find: "Math.max(0, needed - counted)", replace: "Math.max(0, 1 - counted)" }],
     needs: withIndex,
   },
 ];
 
 /** Few seeds kill these, so each names a directed test that fails with it, in place of a seed. */
-export const DIRECTED_INDEX_MUTANTS: readonly LayoutMutant[] = [
+export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "query-goes-on-past-the-shortest",
     defect: "a page of a query ends where the longest answer ends",

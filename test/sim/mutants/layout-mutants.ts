@@ -3,13 +3,8 @@
  * need several rare things to meet, so each names a directed test that fails with it, in place of a seed. So do most defects of clears.
  */
 import { DIRECTED_CLEAR_MUTANTS } from "./clear-mutants.js";
-import type { Mutant } from "./mutant.js";
+import type { DirectedMutant } from "./mutant.js";
 import { SEGMENT_MUTANTS } from "./segment-mutants.js";
-
-export interface LayoutMutant extends Mutant {
-  /** A file of `test/`, and words of the name of one of its tests. */
-  readonly killedBy: readonly [file: string, words: string];
-}
 
 const COPYING = "core/rebalance/copying.js";
 const LEADER = "core/cluster-log/next-command.js";
@@ -19,12 +14,11 @@ const PEERS = "core/membership/peers.js";
 const VOTERS = "core/cluster-log/voters.js";
 
 const SECOND_TRIES = "core/cluster-log/second-tries.test";
-const SEEDS = "sim/rare-runs.long";
 const GUARDS = "core/cluster-log/guards.test";
 const MOVES = "core/rebalance/moves.test";
 const REQUESTS = "core/coordinator/moving-keys.test";
 
-export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
+export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
   ...SEGMENT_MUTANTS,
   {
     name: "writes-to-one-layout",
@@ -35,7 +29,9 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
   {
     name: "accepts-in-one-layout",
     defect: "a change of an agreed cell is decided by the asked owners alone",
-    edits: [{ file: PROPOSER, find: "this.askAcceptors(acceptSets, ", replace: "this.askAcceptors(acceptSets.slice(0, 1), " }],
+    edits: [
+      { file: PROPOSER, find: "this.askAcceptors(acceptSets, ", replace: "this.askAcceptors(acceptSets.slice(0, 1), " },
+    ],
     killedBy: [REQUESTS, "an agreed write needs a majority"],
   },
   {
@@ -208,15 +204,7 @@ export const LAYOUT_MUTANTS: readonly LayoutMutant[] = [
         replace: "this.reach.remove(node); this.answered.delete(node);",
       },
     ],
-    killedBy: [SEEDS, "added again"],
-  },
-  {
-    name: "removed-voter-rests",
-    defect: "a voter whose removal is not committed does not campaign",
-    edits: [
-      { file: "core/cluster-log/raft.js", find: "this.isVoter || this.isChangingVoters", replace: "this.isVoter" },
-    ],
-    killedBy: [SEEDS, "as it removes a voter"],
+    killedBy: [SECOND_TRIES, "no member doubts its store"],
   },
   {
     name: "stays-in-a-lost-log",

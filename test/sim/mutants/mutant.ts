@@ -2,7 +2,8 @@
  * A mutant: the store with one defect that was made on purpose (DeMillo, Lipton, Sayward 1978).
  *
  * If a checker finds nothing in a broken store, its silence about the real one means nothing. So each important
- * condition of the store is removed in turn, in a copy of the compiled JavaScript, and the simulation must fail.
+ * condition of the store is removed in turn, in the compiled JavaScript, and a seed must fail. Where few seeds meet the
+ * defect, the mutant names a test that must fail instead.
  */
 
 import type { Script, UpdatedType } from "../../../src/sim/script/script.js";
@@ -15,6 +16,8 @@ export interface Edit {
   readonly replace: string;
 }
 
+export type Walk = "agreement" | "transactions";
+
 export interface Mutant {
   /** In lower case with hyphens; used in the record, in the docs and on the command line. */
   readonly name: string;
@@ -24,8 +27,8 @@ export interface Mutant {
   readonly edits: readonly Edit[];
   /** What a script must have so that the defect matters; other seeds are skipped. */
   readonly needs?: (script: Script) => boolean;
-  /** Each run passes alone, but two runs of one seed differ. So each seed is run twice. */
-  readonly isErratic?: boolean;
+  /** The walk whose seeds are tried, in place of those of the simulation of whole clusters. */
+  readonly walk?: Walk;
   /** A test that fails with the defect: its file below `test`, and words of its name. Such a mutant has no recorded seed. */
   readonly killedBy?: readonly [file: string, words: string];
 }

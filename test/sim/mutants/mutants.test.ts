@@ -3,19 +3,18 @@
  * see mutants.long.ts and `npm run mutants`.
  */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
-import { changedFiles } from "./build.js";
-import { EXPIRY_MUTANTS } from "./expiry-mutants.js";
-import { FEED_MUTANTS } from "./feed-mutants.js";
-import { checkerOf, SEEDS_MAX } from "./hunt.js";
-import { DIRECTED_INDEX_MUTANTS } from "./index-mutants.js";
-import { LAYOUT_MUTANTS } from "./layout-mutants.js";
+import { changedFiles, SOUND_BUILD } from "./build.js";
+import { whyNoKill } from "./directed.js";
+import { checkerOf } from "./hunt.js";
 import { edited, isDirected } from "./mutant.js";
-import { MUTANTS } from "./mutants.js";
+import { MUTANTS, SEEDED_MUTANTS } from "./mutants.js";
 import { readKills } from "./record.js";
 
 test("every mutant applies to the build and still parses", async () => {
-  for (const mutant of [...MUTANTS, ...LAYOUT_MUTANTS, ...DIRECTED_INDEX_MUTANTS, ...FEED_MUTANTS, ...EXPIRY_MUTANTS]) {
+  for (const mutant of MUTANTS) {
     const changed = changedFiles(mutant);
     assert.ok(changed.size > 0, mutant.name);
     for (const [file, text] of changed) {
@@ -30,9 +29,8 @@ test("every mutant applies to the build and still parses", async () => {
   }
 });
 
-test("no two mutants have the same name, and there are at least 15", () => {
+test("no two mutants have the same name", () => {
   assert.equal(new Set(MUTANTS.map(({ name }) => name)).size, MUTANTS.length);
-  assert.ok(MUTANTS.length >= 15);
 });
 
 test("a mutant whose text is not found exactly once is an error", () => {
@@ -42,17 +40,23 @@ test("a mutant whose text is not found exactly once is an error", () => {
   assert.equal(edited("a x $&", [{ ...edit, replace: "$&" }]), "a $& $&");
 });
 
-/**
- * No seed is known that kills them: the simulation seldom draws their faults. coordinator/range.test.ts,
- * coordinator/repeated-writes.test.ts and repair/hints.test.ts fail with them.
- */
-const UNKILLED = new Set(["page-goes-on-past-the-shortest", "late-write-is-new", "hint-given-up-at-once"]);
+test("each mutant has a recorded seed, or names a file of tests that exists", () => {
+  const names = SEEDED_MUTANTS.map(({ name }) => name);
+  assert.deepEqual([...readKills().keys()], names);
+  for (const { name, killedBy } of MUTANTS.filter(isDirected)) {
+    assert.ok(existsSync(join(SOUND_BUILD, "..", "test", `${killedBy[0]}.ts`)), name);
+  }
+});
 
-test("the record has a seed that kills each mutant that names no test", () => {
-  const kills = readKills();
-  const known = MUTANTS.filter((mutant) => !isDirected(mutant) && !UNKILLED.has(mutant.name)).map(({ name }) => name);
-  assert.deepEqual([...kills.keys()], known);
-  for (const [name, { seed }] of kills) assert.ok(seed >= 1 && seed <= SEEDS_MAX, name);
+test("only a failed assertion of the named test is a kill", () => {
+  const result = (line: string, error = "") => `${line}\n  ---\n  name: '${error}'\n  ...\n`;
+  const other = result("not ok 2 - another", "AssertionError");
+  const reasonFor = (output: string) => whyNoKill(output + other, "named") ?? "killed";
+  assert.equal(reasonFor(result("not ok 1 - the named one", "AssertionError")), "killed");
+  assert.match(reasonFor(result("not ok 1 - the named one", "TypeError")), /not by an assertion/);
+  assert.match(reasonFor(result("ok 1 - the named one")), /survives/);
+  assert.match(reasonFor(result("ok 1 - the named one # SKIP")), /no test/);
+  assert.match(reasonFor(""), /no test/);
 });
 
 test("the record has failures without the details of one run", () => {

@@ -1,14 +1,21 @@
-/**
- * All mutants, in the order of the docs.
- */
+/** All mutants, but for those of Raft, which core/cluster-log/raft.test.ts kills. */
+
+import { AGREEMENT_MUTANTS } from "./agreement-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
-import { INDEX_MUTANTS } from "./index-mutants.js";
-import type { Mutant } from "./mutant.js";
+import { EXPIRY_MUTANTS } from "./expiry-mutants.js";
+import { FEED_MUTANTS } from "./feed-mutants.js";
+import { HOLD_MUTANTS } from "./hold-mutants.js";
+import { DIRECTED_INDEX_MUTANTS, INDEX_MUTANTS } from "./index-mutants.js";
+import { LAYOUT_MUTANTS } from "./layout-mutants.js";
+import { isDirected, type Mutant } from "./mutant.js";
 import { RANGE_MUTANTS } from "./range-mutants.js";
+import { REGRESSION_MUTANTS } from "./regression-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
+import { REPEATED_WRITE_MUTANTS } from "./repeated-write-mutants.js";
 import { DURABILITY_MUTANTS, MERGE_MUTANTS, STAMP_MUTANTS, VOTE_MUTANTS } from "./replica-mutants.js";
 import { HINT_MUTANTS, REAPER_MUTANTS } from "./tombstone-mutants.js";
+import { DIRECTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from "./transaction-mutants.js";
 import { LATTICE_MUTANTS, MINTING_MUTANTS } from "./update-mutants.js";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -29,4 +36,17 @@ export const MUTANTS: readonly Mutant[] = [
   ...LATTICE_MUTANTS,
   ...MINTING_MUTANTS,
   ...INDEX_MUTANTS,
+  ...DIRECTED_INDEX_MUTANTS,
+  ...TRANSACTION_MUTANTS,
+  ...DIRECTED_TRANSACTION_MUTANTS,
+  ...AGREEMENT_MUTANTS,
+  ...EXPIRY_MUTANTS,
+  ...HOLD_MUTANTS,
+  ...FEED_MUTANTS,
+  ...LAYOUT_MUTANTS,
+  ...REPEATED_WRITE_MUTANTS,
+  ...REGRESSION_MUTANTS,
 ];
+
+/** The mutants that a seed must kill. */
+export const SEEDED_MUTANTS: readonly Mutant[] = MUTANTS.filter((mutant) => !isDirected(mutant));

@@ -14,6 +14,7 @@ export const RANGE_MUTANTS: readonly Mutant[] = [
     name: "page-goes-on-past-the-shortest",
     defect: "a page of a range does not end where the shortest page of its owners ends",
     needs: hasRanges,
+    killedBy: ["core/coordinator/range.test", "exactly where the shortest page ends"],
     edits: [
       {
         file: RANGE_PAGE,
@@ -32,6 +33,7 @@ export const RANGE_MUTANTS: readonly Mutant[] = [
     name: "page-of-the-dead-is-the-end",
     defect: "a page with fewer cells than its limit counts as the last one, even if more cells follow",
     needs: hasRanges,
+    killedBy: ["core/coordinator/range.test", "if nearly all cells are deleted"],
     edits: [
       { file: RANGE, find: "if (next === undefined)\n            return this.answer", replace: "return this.answer" },
     ],

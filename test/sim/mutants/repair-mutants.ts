@@ -40,6 +40,7 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
   {
     name: "sync-stamps-anew",
     defect: "a row that a sync moves gets a higher stamp",
+    killedBy: ["core/repair/sync.test", "a node that was down gets each row once"],
     edits: [
       {
         file: TRANSFER,

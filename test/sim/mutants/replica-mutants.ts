@@ -20,6 +20,7 @@ export const MERGE_MUTANTS: readonly Mutant[] = [
   {
     name: "ties-by-arrival",
     defect: "of two stamps with the same microsecond the first to arrive wins, and not the one with the higher actor",
+    killedBy: ["core/crdt/register.test", "the higher actor wins"],
     edits: [
       {
         file: REGISTER,
@@ -54,17 +55,19 @@ export const MERGE_MUTANTS: readonly Mutant[] = [
     name: "merge-over-damage",
     defect: "a merge overwrites a row that cannot be read, which may have had a newer state",
     needs: withFault("damage"),
+    killedBy: ["core/coordinator/paths.test", "does not write over a row that it cannot read"],
     edits: [
       {
         file: REPLICA,
         find: 'this.reportDamage(entry.row, error);\n            onResult("damaged");',
-        replace: 'this.commit(entry.row, undefined, entry.state, () => onResult("ok"));',
+        replace: 'this.commit(entry.row, { record: undefined }, entry.state, () => onResult("ok"));',
       },
     ],
   },
   {
     name: "beaten-is-ok",
     defect: "an owner that has a higher stamp answers ok, and not superseded",
+    killedBy: ["core/coordinator/second-round.test", "a superseded write is acknowledged"],
     edits: [{ file: REPLICA, find: "const superseded = isFromClient", replace: "const superseded = false" }],
   },
   {
@@ -112,6 +115,7 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
     name: "failed-commit-is-ok",
     defect: "a commit that failed is acknowledged",
     needs: withFault("failing disk"),
+    killedBy: ["core/coordinator/paths.test", "full disks"],
     edits: [
       {
         file: REPLICA,
@@ -151,6 +155,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     name: "rebuilder-votes",
     defect: "a new or wiped owner is ready at once",
     needs: withFault("wipe", "old copy"),
+    killedBy: ["core/coordinator/paths.test", "a wiped owner counts toward no level"],
     edits: [
       {
         file: VOTES,
@@ -163,6 +168,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     name: "rebuilder-reads-count",
     defect: "the answer of a rebuilding owner counts for a read",
     needs: withFault("wipe", "old copy"),
+    killedBy: ["core/coordinator/paths.test", "a wiped owner counts toward no level"],
     edits: [
       {
         file: REPLICA,
@@ -175,6 +181,7 @@ export const VOTE_MUTANTS: readonly Mutant[] = [
     name: "votes-one-short",
     defect: "a wiped owner is ready again after syncs with one ready replica fewer than cover all acknowledged writes",
     needs: withFault("wipe", "old copy"),
+    killedBy: ["core/replica/readiness.test", "is rebuilding"],
     edits: [{ file: VOTES, find: "group.length - quorum + 1", replace: "group.length - quorum" }],
   },
 ];
@@ -183,6 +190,7 @@ export const STAMP_MUTANTS: readonly Mutant[] = [
   {
     name: "stamp-by-wall-clock",
     defect: "a stamp is the time of the wall clock, even if the last stamp was higher",
+    killedBy: ["core/replica/hybrid-clock.test", "stamps always go up"],
     edits: [
       {
         file: MINT,
@@ -202,6 +210,7 @@ export const STAMP_MUTANTS: readonly Mutant[] = [
     name: "old-copy-lives-on",
     defect: "a store that is an old copy keeps its incarnation, and stays ready",
     needs: withFault("old copy"),
+    killedBy: ["core/replica/hybrid-clock.test", "if a peer remembers more of it"],
     edits: [
       { file: MINT, find: "record !== undefined && !isCopy && ", replace: "record !== undefined && " },
       { file: MINT, find: 'this.renew("a peer remembers more of this store than it does itself");', replace: ";" },
@@ -211,6 +220,7 @@ export const STAMP_MUTANTS: readonly Mutant[] = [
     name: "any-clock-is-believed",
     defect: "a stamp from a wrong clock raises the clocks of other nodes",
     needs: withFault("clock jump"),
+    killedBy: ["core/replica/hybrid-clock.test", "an insane stamp does not raise the clock"],
     edits: [
       { file: MINT, find: "if (stamp.timeUs > this.latestSaneUs())", replace: "if (false)" },
       { file: MINT, find: "if (this.lastUs > this.latestSaneUs())", replace: "if (false)" },

@@ -2,27 +2,25 @@
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { parentPort, workerData } from "node:worker_threads";
+import type { Walk } from "./mutant.js";
 
-export interface SeedWorkerData {
-  readonly folder: string;
-  /** Whether each seed is run twice, and both traces are compared. */
-  readonly isTwice: boolean;
+export interface Trial {
+  readonly seed: number;
+  /** Without a walk, the seed is one of the simulation of whole clusters. */
+  readonly walk: Walk | undefined;
 }
 
-interface Run {
-  readonly ok: boolean;
-  readonly failure?: string;
-}
-
-const { folder, isTwice }: SeedWorkerData = workerData;
+const folder: string = workerData;
 const load = (file: string) => import(pathToFileURL(join(folder, "src", "sim", file)).href);
-const { drawScript } = await load("script/draw.js");
-const { replayTwice, simulate } = await load("simulation.js");
-const run: (script: unknown) => Run = isTwice ? replayTwice : simulate;
 
-parentPort?.on("message", (seed: number) => parentPort?.postMessage(failureOf(seed)));
+parentPort?.on("message", async (trial: Trial) => parentPort?.postMessage(await failureOf(trial)));
 
-function failureOf(seed: number): string | undefined {
-  const { ok, failure } = run(drawScript(seed));
-  return ok ? undefined : (failure ?? "failed without a word");
+async function failureOf({ seed, walk }: Trial): Promise<string | undefined> {
+  if (walk === "transactions") return (await load("transaction-walk.js")).walkTransactions(seed).fault;
+  if (walk === "agreement") {
+    const { walkAgreement } = await load("agreement-walk.js");
+    return walkAgreement(seed, { nodes: 3 }) ?? walkAgreement(seed, { nodes: 5 });
+  }
+  const { drawScript } = await load("script/draw.js");
+  return (await load("simulation.js")).simulate(drawScript(seed)).failure;
 }

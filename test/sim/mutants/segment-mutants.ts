@@ -1,11 +1,11 @@
 /** Defects of the repair of wide rows. They need rows of many cells, so each names a directed test that fails with it. */
-import type { LayoutMutant } from "./layout-mutants.js";
+import type { DirectedMutant } from "./mutant.js";
 
 const SEGMENTS = "core/replica/merkle/segments.js";
 const CROWDED = "core/repair/crowded-block.js";
 const WIDE_ROWS = "core/repair/wide-rows.test";
 
-export const SEGMENT_MUTANTS: readonly LayoutMutant[] = [
+export const SEGMENT_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "segments-miss-writes",
     defect: "a write does not change the sum of its segment",

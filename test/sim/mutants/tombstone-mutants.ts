@@ -15,6 +15,7 @@ export const HINT_MUTANTS: readonly Mutant[] = [
   {
     name: "hints-count-toward-quorum",
     defect: "a hint counts like an owner's acknowledgement, at every level",
+    killedBy: ["core/coordinator/tally.test", "a hint never counts toward"],
     edits: [
       {
         file: TALLY,
@@ -32,6 +33,7 @@ export const HINT_MUTANTS: readonly Mutant[] = [
   {
     name: "hint-given-up-at-once",
     defect: "a hint is dropped when its owner cannot take it now",
+    killedBy: ["core/repair/hints.test", "the disk of its owner stays full"],
     edits: [
       {
         file: DELIVER,
@@ -47,6 +49,7 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     name: "reaped-after-one-vote",
     defect: "a tombstone is collected after one vote of its owners, and not two",
     needs: forgets,
+    killedBy: ["core/replica/tombstones.test", "only when no older entry can be on its way"],
     edits: [
       {
         file: REAPING,
@@ -60,6 +63,7 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     name: "old-carriers-are-taken",
     defect: "an entry is accepted at any age",
     needs: forgets,
+    killedBy: ["core/replica/entry-age.test", "on its way for too long"],
     edits: [
       { file: CARRIERS, find: "return ageMs <= limits.carrierAgeMaxMs &&", replace: "return ageMs <= Infinity &&" },
     ],

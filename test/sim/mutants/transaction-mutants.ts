@@ -9,11 +9,13 @@ const JUDGE = "core/coordinator/agreed-change.js";
 const RULES = "core/coordinator/agreed-rules.js";
 const SINGLE = "core/coordinator/agreement.js";
 
-/** The walk over transactions (src/sim/transaction-walk.ts) must kill these. */
-export const WALKED_MUTANTS: readonly Mutant[] = [
+/** The walk over transactions (src/sim/transaction-walk.ts) must kill these, unless they name a test. */
+export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "checks-are-not-locked",
     defect: "a key that is only checked gets no lock",
+    walk: "transactions",
+    killedBy: ["core/coordinator/expire-transactions.test", "only when its lock is gone"],
     edits: [
       {
         file: STEPS,
@@ -25,21 +27,25 @@ export const WALKED_MUTANTS: readonly Mutant[] = [
   {
     name: "writes-pass-locks",
     defect: "a single write does not wait for a lock",
+    walk: "transactions",
     edits: [{ file: JUDGE, find: 'return same("locked");', replace: ";" }],
   },
   {
     name: "reads-pass-locks",
     defect: "a read answers the value below a lock",
+    walk: "transactions",
     edits: [{ file: SINGLE, find: "return this.waitFor(slot);", replace: ";" }],
   },
   {
     name: "no-bar",
     defect: "an attempt can commit after its locks were dropped",
+    walk: "transactions",
     edits: [{ file: STEPS, find: " || isBarred(cell, attempt)", replace: "" }],
   },
   {
     name: "resolves-any-lock",
     defect: "a late step resolves the lock of another attempt",
+    walk: "transactions",
     edits: [
       {
         file: STEPS,
@@ -51,31 +57,37 @@ export const WALKED_MUTANTS: readonly Mutant[] = [
   {
     name: "clears-too-early",
     defect: "a record is cleared although a lock may be left",
+    walk: "transactions",
     edits: [{ file: FINISH, find: "return end(unresolved);", replace: ";" }],
   },
   {
     name: "no-names",
     defect: "a decision does not look for the name of its call",
+    walk: "transactions",
     edits: [{ file: STEPS, find: 'return { kind: "same", ...earlier };', replace: ";" }],
   },
   {
     name: "repetition-keeps-its-locks",
     defect: "a repeated call takes the commit of an earlier attempt for its own",
+    walk: "transactions",
     edits: [{ file: COORDINATOR, find: " && compareStamps(end.version ?? NO_VERSION, version) === 0", replace: "" }],
   },
   {
     name: "one-round-of-reads",
     defect: "several keys are read only once",
+    walk: "transactions",
     edits: [{ file: "core/coordinator/read-together.js", find: "views.length <= 1", replace: "true" }],
   },
   {
     name: "upkeep-ignores-slots",
     defect: "nothing finds the slots that nobody meets",
+    walk: "transactions",
     edits: [{ file: "core/replica/acceptor.js", find: "inRow?.slot !== undefined", replace: "false" }],
   },
   {
     name: "locks-below-the-version",
     defect: "a late lock is taken although its key has a later version",
+    walk: "transactions",
     edits: [
       {
         file: STEPS,
@@ -88,7 +100,7 @@ export const WALKED_MUTANTS: readonly Mutant[] = [
 ];
 
 /** Walks meet these seldom or never. */
-export const DIRECTED_MUTANTS: readonly DirectedMutant[] = [
+export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "silence-means-abort",
     defect: "locks are dropped when the decision has no answer",

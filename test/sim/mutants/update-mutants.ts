@@ -70,6 +70,7 @@ export const LATTICE_MUTANTS: readonly Mutant[] = [
     name: "counter-delete-takes-the-unseen",
     defect: "the delete of a counter removes all that its owners have of it, and not only what its client has read",
     needs: withChangesOf("counter"),
+    killedBy: ["core/coordinator/deletes.test", "leaves the increments that other owners have made since"],
     edits: [
       {
         file: SHARDS,
@@ -94,6 +95,7 @@ export const LATTICE_MUTANTS: readonly Mutant[] = [
     name: "reset-takes-the-unseen",
     defect: "a reset removes additions of an actor that it has not seen",
     needs: withChangesOf("counter"),
+    killedBy: ["core/crdt/counter.test", "a delete removes what its client saw"],
     edits: [
       {
         file: SHARDS,
@@ -106,6 +108,7 @@ export const LATTICE_MUTANTS: readonly Mutant[] = [
     name: "blind-delete-takes-nothing",
     defect: "a delete of siblings without a context removes nothing",
     needs: withChangesOf("siblings"),
+    killedBy: ["core/crdt/siblings.test", "by a delete without a context"],
     edits: [{ file: SIBLINGS, find: "return present;", replace: "return context;" }],
   },
 ];
@@ -127,6 +130,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "minted-before-durable",
     defect: "an update is acknowledged before it is durable at its owner",
     needs: withChangesOf("siblings", "counter", "set"),
+    killedBy: ["core/replica/apply-update.test", "the reply waits until the update is durable"],
     edits: [
       {
         file: APPLIER,
@@ -139,6 +143,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "minted-over-damage",
     defect: "an owner that cannot read a row updates it as if it were empty",
     needs: (script) => withFault("damage")(script) && withChangesOf("siblings", "counter", "set")(script),
+    killedBy: ["core/replica/apply-update.test", "must not or cannot make"],
     edits: [
       {
         file: APPLIER,
@@ -164,6 +169,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "silent-minter-replaced",
     defect: "when an owner is silent, another one is asked for the same update although it has no id",
     needs: withChangesOf("counter"),
+    killedBy: ["core/coordinator/update.test", "and no other is asked"],
     edits: [
       {
         file: COORDINATOR,
@@ -176,6 +182,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "mints-of-one-id-both-count",
     defect: "two updates with one id, made at owners that did not know of each other, both count",
     needs: ({ steps }) => steps.some(({ deed }) => "change" in deed && deed.change.isNamed),
+    killedBy: ["core/crdt/idempotency.test", "an increment that two owners applied counts once"],
     edits: [{ file: WITH_IDS, find: "const { rename, seenIn } = inner;", replace: "return state;" }],
   },
 ];

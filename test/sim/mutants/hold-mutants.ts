@@ -1,5 +1,4 @@
 /** Each step that gets past the hold of a backup leaves half a transaction in a restored cluster. */
-import { testDirected } from "./directed.js";
 import type { DirectedMutant } from "./mutant.js";
 
 const TESTS = "core/coordinator/backup-hold.test";
@@ -14,7 +13,7 @@ function passing(what: string, condition: string, words: string): DirectedMutant
   };
 }
 
-testDirected([
+export const HOLD_MUTANTS: readonly DirectedMutant[] = [
   passing("decisions", 'step.kind === "decide"', "followed by no decision"),
   passing("resolutions", "step.isCommitted === true", "resolves no lock"),
   passing("drops", "step.isCommitted === false", "a decision of a minority"),
@@ -25,4 +24,4 @@ testDirected([
     edits: [{ file: "core/node/cluster-hold.js", find: "backupHold.tryStep()", replace: "true" }],
     killedBy: [TESTS, "no member"],
   },
-]);
+];

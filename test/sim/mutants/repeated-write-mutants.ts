@@ -1,0 +1,64 @@
+/** Defects of repeated writes. Each needs a late attempt or a wrong clock at one certain moment, so each names a test. */
+import type { DirectedMutant } from "./mutant.js";
+
+const REPEATED = "core/coordinator/repeated-write.js";
+const TESTS = "core/coordinator/repeated-writes.test";
+
+export const REPEATED_WRITE_MUTANTS: readonly DirectedMutant[] = [
+  {
+    name: "late-write-is-new",
+    defect: "a write that comes late is stamped as a new one, above what its client has written since",
+    killedBy: [TESTS, "a first attempt that comes late"],
+    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - sentMs > LATE_SHARE * deadlineMs", replace: "false" }],
+  },
+  {
+    name: "repeated-write-is-skipped",
+    defect: "a repeated write is acknowledged and not made, although the present value may be older",
+    killedBy: [TESTS, "which only the owners have noticed"],
+    edits: [
+      { file: REPEATED, find: 'return isLate(clocks, request) ? "unknown" : "older";', replace: 'return "newer";' },
+    ],
+  },
+  {
+    name: "skipped-by-the-clients-clock",
+    defect: "a write is left out because the value is newer by the clock of its client",
+    killedBy: [TESTS, "the clock of its client is behind"],
+    edits: [{ file: REPEATED, find: "timeUs > latestUs + TOLERANCE_US", replace: "timeUs > begunUs + TOLERANCE_US" }],
+  },
+  {
+    name: "skipped-only-by-both-clocks",
+    defect: "a repeated write replaces a newer value if the clock of its client is ahead",
+    killedBy: [TESTS, "the clock of its client is ahead"],
+    edits: [
+      {
+        file: REPEATED,
+        find: "timeUs > latestUs + TOLERANCE_US",
+        replace: "timeUs > Math.max(begunUs, latestUs) + TOLERANCE_US",
+      },
+    ],
+  },
+  {
+    name: "call-begins-with-its-repetition",
+    defect: "a node takes the arrival of a repeated attempt for the beginning of its call",
+    killedBy: [TESTS, "leaves what another client has written since"],
+    edits: [{ file: REPEATED, find: "hybridClock.nowMs() - repeatedMs", replace: "hybridClock.nowMs()" }],
+  },
+  {
+    name: "made-between-two-clocks",
+    defect: "a write is not refused although the clocks of client and node disagree about its order",
+    killedBy: [TESTS, "a second attempt that is a little late"],
+    edits: [{ file: REPEATED, find: "timeUs > begunUs + TOLERANCE_US", replace: "false" }],
+  },
+  {
+    name: "own-clock-jump-is-ignored",
+    defect: "a node trusts the stamps from a time in which its clock was ahead",
+    killedBy: [TESTS, "was ahead and has been set right"],
+    edits: [{ file: REPEATED, find: " && !hasClockJumpedSince(timeUs)", replace: "" }],
+  },
+  {
+    name: "new-owners-vouch-for-stamps",
+    defect: "owners that have copied a stamp during the call confirm that it was not ahead",
+    killedBy: [TESTS, "when the key has moved during the call"],
+    edits: [{ file: REPEATED, find: "parts.haveOwnersChangedSince(sinceUs)", replace: "false" }],
+  },
+];
