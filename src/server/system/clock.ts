@@ -31,13 +31,10 @@ export class RealClock implements Clock {
 
   after(delayMs: number, fn: () => void): Cancel {
     assert(!Number.isNaN(delayMs), "a delay is a number");
-    // A delay of 0 means "after the inputs that are ready now"; a timer would wait for a whole millisecond.
-    if (delayMs <= 0) {
-      const immediate = setImmediate(fn);
-      return () => clearImmediate(immediate);
-    }
     const timer = new Timer(this.nowMs() + delayMs, fn);
-    timer.arm(delayMs);
+    // A delay of 0 means "after the inputs that are ready now"; a timer would wait for a whole millisecond.
+    if (delayMs <= 0) timer.onElapsed();
+    else timer.arm(delayMs);
     return () => timer.cancel();
   }
 }
@@ -45,6 +42,10 @@ export class RealClock implements Clock {
 /** A timer is a single object without closures, because a node under load has tens of thousands of timers a second. */
 class Timer {
   private timeout: NodeJS.Timeout | undefined;
+  /**
+   * It is forgotten as soon as it is over. Node.js leaves it linked to the other immediates of its turn, so a request
+   * would keep their requests alive, and those the ones of earlier turns, with all values that they have read.
+   */
   private immediate: NodeJS.Immediate | undefined;
 
   constructor(
@@ -59,6 +60,7 @@ class Timer {
   cancel(): void {
     clearTimeout(this.timeout);
     if (this.immediate !== undefined) clearImmediate(this.immediate);
+    this.immediate = undefined;
   }
 
   onElapsed(): void {
@@ -66,6 +68,7 @@ class Timer {
   }
 
   onDue(): void {
+    this.immediate = undefined;
     const leftMs = this.dueMs - performance.now();
     if (leftMs > 0) this.arm(Math.ceil(leftMs));
     else this.fn();
