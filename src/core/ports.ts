@@ -154,6 +154,8 @@ export interface Storage {
    * order throw `StorageDamage`. A descending scan has the same bounds, and begins with the last row.
    */
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax?: number, order?: ScanOrder): Row[];
+  /** Estimates the size of a value without reading it. It is 0 if the row is absent or damaged, or the disk is slow. */
+  sizeOf?(key: Uint8Array): number;
   /** Whether this read would probably wait for the disk. Without an argument, whether any read may. */
   isSlow?(read?: Read): boolean;
   /**

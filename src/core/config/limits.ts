@@ -185,6 +185,12 @@ const EDGE_LIMITS = {
     4096 * MIB,
     "the total of request bodies that are being received or stored; further ones get 503 overloaded",
   ),
+  readBytesPendingMax: limit(
+    128 * MIB,
+    MIB,
+    4096 * MIB,
+    "the total of values that reads have fetched and clients have yet to receive; beyond it reads of more than 32 KiB wait, and are then refused; keep it at half of answerBytesPendingMax or less",
+  ),
   answerBytesPendingMax: limit(
     256 * MIB,
     MIB,

@@ -10,6 +10,7 @@ import { bytesToMapKey } from "../../util/bytes.js";
 import { TransientMap, TransientSet } from "../../util/transient-map.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import type { QueuedRequest } from "./agreed-change.js";
+import type { CoordinatorParts } from "./coordinator.js";
 import { type PromisedBallot, type ProposalParts, Proposer } from "./proposer.js";
 
 /** The most requests that may wait, of all cells together. */
@@ -21,9 +22,17 @@ const PROMISED_MAX = 10_000;
 const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
 /** How long a promised ballot is kept. An older one will soon be below the floor of its owners. */
 const PROMISED_MS_MAX = 30_000;
+/** While so many proposers run, further ones look up the size of their cell. */
+const RUNNING_FEW = 8;
+const SMALL_BYTES_MAX = 16 * 1024;
+/**
+ * The most bytes of large cells that are being decided. A proposer fetches and copies its cell several times, even if it
+ * only locks a key that a transaction has read, or finds that a condition fails.
+ */
+const RUNNING_BYTES_MAX = 8 * 1024 * 1024;
 const STOPPING = "this node is stopping";
 
-export interface AgreedCellsParts extends ProposalParts {
+export interface AgreedCellsParts extends ProposalParts, Pick<CoordinatorParts, "storedBytesOf"> {
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (step: () => void) => void;
 }
@@ -37,6 +46,9 @@ export class AgreedCells {
   private open = 0;
   private openBytes = 0;
   private readonly running = new TransientSet<Proposer>();
+  private runningBytes = 0;
+  /** The large cells that wait for others to be decided. No proposer waits for another cell, so their turn comes. */
+  private readonly large: { readonly name: string; readonly row: Uint8Array; readonly bytes: number }[] = [];
   private isDraining = false;
   private isStopped = false;
 
@@ -89,8 +101,21 @@ export class AgreedCells {
     this.queues.clear();
   }
 
-  /** Decides all waiting requests of a cell together. */
+  /** Goes on with a cell: at once if it is small, and otherwise when there is room for it. */
   private next(name: string, row: Uint8Array): void {
+    const isBusy = this.running.size >= RUNNING_FEW || this.large.length > 0;
+    const bytes = isBusy && this.queues.get(name)?.length ? (this.parts.storedBytesOf?.(row) ?? 0) : 0;
+    if (bytes <= SMALL_BYTES_MAX) this.decide(name, row, 0);
+    else this.large.push({ name, row, bytes });
+    while (this.runningBytes < RUNNING_BYTES_MAX) {
+      const first = this.large.shift();
+      if (first === undefined) break;
+      this.decide(first.name, first.row, first.bytes);
+    }
+  }
+
+  /** Decides all waiting requests of a cell together. `bytes` count toward `RUNNING_BYTES_MAX` meanwhile. */
+  private decide(name: string, row: Uint8Array, bytes: number): void {
     const nowMs = this.parts.clock.nowMs();
     const queue = this.queues.get(name) ?? [];
     if (this.isDraining) {
@@ -108,11 +133,13 @@ export class AgreedCells {
     if (batch.length === 0) return;
     const proposer: Proposer = new Proposer(this.parts, row, batch, (promised) => {
       this.running.delete(proposer);
+      this.runningBytes -= bytes;
       if (promised !== undefined) this.keep(name, promised);
       // The next batch begins later in the turn, so that many batches do not become a deep stack.
       this.parts.later(() => this.next(name, row));
     });
     this.running.add(proposer);
+    this.runningBytes += bytes;
     proposer.begin(this.takePromised(name));
   }
 

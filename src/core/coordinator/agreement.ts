@@ -157,6 +157,7 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   }
 
   private waitFor(lock: Lock): void {
+    this.dropReplies();
     const time = new RequestTime(this.parts.clock, this.calls.remainingMs);
     const waiter = this.request.waiter ?? new SlotWaiter(this.parts, this.place.row, time);
     waiter.wait(lock, (failure) => {

@@ -12,6 +12,7 @@ import type { Ring } from "../ring/ring.js";
 import type { Topology } from "../ring/topology.js";
 import type { Refused, ReplyTo, Request, RequestOf } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
+import { type Allowance, fetchedBytesOf } from "./allowance.js";
 
 export interface AskAllParts {
   readonly clock: Clock;
@@ -33,6 +34,8 @@ export interface Question<Kind extends Request["kind"]> {
    * keeps this set up to date. It asks these nodes too, but does not wait for them once most nodes have answered.
    */
   readonly stalled?: Set<NodeId> | undefined;
+  /** The memory for the replies. If one of them has no room, the question ends without any. */
+  readonly allowance?: Allowance | undefined;
 }
 
 export interface AllReplies<Kind extends Request["kind"]> {
@@ -130,6 +133,9 @@ class AskAll<Kind extends Request["kind"]> {
   }
 
   private onReply(round: Round<Kind>, node: NodeId, reply: ReplyTo[Kind] | Refused | undefined): void {
+    if (reply !== undefined && this.question.allowance?.take(fetchedBytesOf(reply), "arrived") !== undefined) {
+      return this.finish(this.newRound());
+    }
     round.awaited.delete(node);
     if (isRefused(reply)) round.missing.set(node, `has refused (${reply.reason})`);
     else if (reply !== undefined) {

@@ -17,6 +17,7 @@ import type { Hedge } from "../config/cluster.js";
 import { hedgePolicyText } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock, Meter } from "../ports.js";
+import { type Allowance, SharedAllowance } from "./allowance.js";
 import type { ReadOutcome, ReadRequest } from "./coordinator.js";
 import { type HotKeys, keyNameOf } from "./hot-keys.js";
 
@@ -37,6 +38,8 @@ interface SharedRead {
   running: number;
   /** Reads that came while one was running: they share the next one. */
   waiting: OnOutcome[];
+  /** The allowance of each read in `waiting`. */
+  allowances: (Allowance | undefined)[];
   waitingSinceMs: number;
 }
 
@@ -69,8 +72,8 @@ export class CoalescedReads {
     }
     const sameCell = this.shared.get(name);
     const shared = sameCell?.find((each) => isIdentical(each.request, request));
-    if (shared !== undefined) return this.wait(name, shared, done);
-    const first = { request, running: 0, waiting: [], waitingSinceMs: 0 };
+    if (shared !== undefined) return this.wait(name, shared, request, done);
+    const first = { request, running: 0, waiting: [], allowances: [], waitingSinceMs: 0 };
     this.start(name, first, request, [done]);
     // A read that this node could answer alone has ended already.
     if (first.running === 0) return;
@@ -78,7 +81,8 @@ export class CoalescedReads {
     else sameCell.push(first);
   }
 
-  private wait(name: string, shared: SharedRead, done: OnOutcome): void {
+  private wait(name: string, shared: SharedRead, request: ReadRequest, done: OnOutcome): void {
+    shared.allowances.push(request.allowance);
     shared.waiting.push(done);
     if (shared.waiting.length > 1) return this.host.meter.count("murmur_reads_coalesced_total");
     const sinceMs = this.host.clock.nowMs();
@@ -90,9 +94,11 @@ export class CoalescedReads {
 
   private startWaiting(name: string, shared: SharedRead): void {
     const { request, waiting, waitingSinceMs } = shared;
+    const allowance = new SharedAllowance(shared.allowances);
     shared.waiting = [];
+    shared.allowances = [];
     const waitedMs = this.host.clock.nowMs() - waitingSinceMs;
-    this.start(name, shared, { ...request, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) }, waiting);
+    this.start(name, shared, { ...request, allowance, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) }, waiting);
   }
 
   private start(name: string, shared: SharedRead, request: ReadRequest, sharers: readonly OnOutcome[]): void {

@@ -25,6 +25,7 @@ import { encodeRow, orderedToken, partitionOfRow, placementOfRow } from "../repl
 import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { Call } from "../rpc/rpc.js";
+import type { Allowance } from "./allowance.js";
 import type { BackupHold } from "./backup-hold.js";
 import type { LostUpdates } from "./lost-updates.js";
 import type { Here, NoPlan, Owner, Plan } from "./quorum.js";
@@ -96,6 +97,8 @@ export interface CoordinatorParts {
   readonly canEditRedis?: (node: NodeId) => boolean;
   /** Whether a node counts as down because it stops, and still answers the requests that are running here. */
   readonly isDraining?: (node: NodeId) => boolean;
+  /** The size of this node's copy of a row, or 0 if that cannot be told at once. */
+  readonly storedBytesOf?: (row: Uint8Array) => number;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (step: () => void) => void;
 }
@@ -185,6 +188,8 @@ export interface ReadRequest {
   /** How often the read has waited to begin again; see `Restarts` in quorum-request.ts. */
   readonly restarts?: number;
   readonly known?: KnownStates | undefined;
+  /** The memory that the read may take. Without it there is no bound. */
+  readonly allowance?: Allowance | undefined;
 }
 
 /** States that a read must include in its result. They do not count toward its level. */

@@ -4,6 +4,7 @@
 
 import type { Hedge } from "../config/cluster.js";
 import type { View } from "../crdt/lattice.js";
+import type { Allowance } from "./allowance.js";
 import type { Failed } from "./coordinator.js";
 
 export interface ChangesRequest {
@@ -20,6 +21,7 @@ export interface ChangesRequest {
   readonly waitMs: number;
   readonly deadlineMs: number;
   readonly hedge: Hedge;
+  readonly allowance?: Allowance | undefined;
 }
 
 export type FeedChange =

@@ -46,7 +46,7 @@ interface ClearItem {
   readonly cleared: SortRange;
 }
 
-type PageRequest = Pick<ChangesRequest, "bucket" | "limit" | "deadlineMs" | "hedge">;
+type PageRequest = Pick<ChangesRequest, "bucket" | "limit" | "deadlineMs" | "hedge" | "allowance">;
 
 /** Reads the next changes of a round. It must be called in the turn in which the round has ended. */
 export function deliver(
@@ -180,12 +180,12 @@ function decodedUnlessMalformed(lattice: AnyLattice, bytes: Uint8Array): { reado
 }
 
 function readOf(parts: CoordinatorParts, request: PageRequest, changed: Changed, readAtUs: number): ReadRequest {
-  const { bucket, deadlineMs, hedge } = request;
+  const { bucket, deadlineMs, hedge, allowance } = request;
   const { key, sort, answers } = changed;
   const states = [...(isAgreed(parts, bucket) ? [] : answers.values())].flatMap(({ state, isReady }) => {
     const decoded = state && decodedUnlessMalformed(parts.latticeOf(bucket), state);
     return decoded === undefined ? [] : { state: decoded.state, isReady };
   });
   const known = { states, readAtUs };
-  return { bucket, key, sort, level: "QUORUM", deadlineMs, hedge, readRepair: true, known };
+  return { bucket, key, sort, level: "QUORUM", deadlineMs, hedge, readRepair: true, known, allowance };
 }

@@ -18,7 +18,7 @@ import { range } from "./range.js";
 type Survivors = NonNullable<Cursor["survivors"]>;
 type StateChange = Extract<FeedChange, { kind: "state" }>;
 
-export interface FillRequest extends Pick<ChangesRequest, "bucket" | "limit" | "hedge"> {
+export interface FillRequest extends Pick<ChangesRequest, "bucket" | "limit" | "hedge" | "allowance"> {
   /** The time for all reads. */
   readonly time: RequestTime;
 }
@@ -40,12 +40,12 @@ const RANGES_AT_ONCE_MAX = 32;
 /** Reads the first cells of a cleared range, at most `limit`. */
 export function readSurvivors(
   parts: CoordinatorParts,
-  { bucket, limit, hedge, time }: FillRequest,
+  { bucket, limit, hedge, time, allowance }: FillRequest,
   { key, range: { from, to } }: Survivors,
   done: (outcome: SurvivorsOutcome) => void,
 ): void {
   const bounds = { key, from: from.length > 0 ? from : undefined, to: endOf(to) };
-  const how = { level: "QUORUM", deadlineMs: time.remainingMs, hedge, readRepair: true } as const;
+  const how = { level: "QUORUM", deadlineMs: time.remainingMs, hedge, allowance, readRepair: true } as const;
   range(parts, { bucket, ...bounds, cellsMax: limit, ...how }, (outcome) => {
     if (!outcome.ok) return done(outcome);
     const cells = outcome.cells.map(({ sort, view }): StateChange => ({ kind: "state", key, sort, view }));

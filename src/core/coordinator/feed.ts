@@ -180,6 +180,7 @@ class Reader {
     const begunUs = many.entryAges.nowUs();
     const markUs = cursor?.mark.timeUs ?? begunUs;
     const itemsMax = cursor === undefined ? 0 : this.limit;
+    request.allowance?.drop();
     askAll<"journal-read">(
       everyNode,
       {
@@ -191,6 +192,7 @@ class Reader {
         isEnough: () => false,
         // A first cursor should have a place in each journal.
         stalled: cursor && this.stalled,
+        allowance: request.allowance,
       },
       (all) => this.isDone || this.onReplies(feed, begunUs, all),
     );
@@ -234,8 +236,9 @@ class Reader {
 
   /** `cutOff` is the failure of a round that has no changes, if that may be because most nodes have not answered. */
   private readKeys(cursor: Cursor, round: Round, cutOff: Failure | undefined): void {
-    const { bucket, hedge } = this.request;
-    deliver(this.parts.many, { bucket, limit: this.limit, deadlineMs: this.readingMs, hedge }, round, (delivery) => {
+    const { bucket, hedge, allowance } = this.request;
+    const page = { bucket, limit: this.limit, deadlineMs: this.readingMs, hedge, allowance };
+    deliver(this.parts.many, page, round, (delivery) => {
       if (this.isDone) return;
       const failure = delivery.failure ?? cutOff;
       if (delivery.changed.length > 0 || failure === undefined) {
@@ -274,8 +277,8 @@ class Reader {
   }
 
   private fillRequest(): FillRequest {
-    const { bucket, limit, hedge } = this.request;
-    return { bucket, limit, hedge, time: new RequestTime(this.parts.many.clock, this.readingMs) };
+    const { bucket, limit, hedge, allowance } = this.request;
+    return { bucket, limit, hedge, allowance, time: new RequestTime(this.parts.many.clock, this.readingMs) };
   }
 
   /** After a round: answers, begins the next one, or waits until one of these nodes has entries. */

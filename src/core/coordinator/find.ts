@@ -35,7 +35,7 @@ export interface FindParts extends IndexScanParts {
   readonly lostData: Pick<LostData, "covers" | "coversAnyOf">;
 }
 
-export interface FindRequest extends Pick<ReadRequest, "bucket" | "level" | "deadlineMs" | "hedge"> {
+export interface FindRequest extends Pick<ReadRequest, "bucket" | "level" | "deadlineMs" | "hedge" | "allowance"> {
   /** The name of the index. */
   readonly index: string;
   /** A query that `queryFault` has accepted. */
@@ -104,14 +104,15 @@ class FindPath {
 
   nextRound(): void {
     const { index, after } = this;
-    const { isReverse, itemsMax, level, hedge } = this.request;
+    const { isReverse, itemsMax, level, hedge, allowance } = this.request;
+    if (this.items.length === 0) allowance?.drop();
     let { from, to } = this.bounds;
     if (after !== undefined && isReverse && compareBytes(after, to) < 0) to = after;
     if (after !== undefined && !isReverse && compareBytes(after, from) >= 0) from = positionAfter(after);
     // The read of each agreed candidate may have to decide its expiry.
     const roundMax = isAgreed(this.parts, index.bucket) ? EXPIRIES_AT_ONCE_MAX : Number.POSITIVE_INFINITY;
     const sought = Math.min(itemsMax - this.items.length + this.dropped, this.parts.limits.listKeysMax, roundMax);
-    const round = { index, from, to, isReverse, sought, level, hedge, deadlineMs: this.time.remainingMs };
+    const round = { index, from, to, isReverse, sought, level, hedge, allowance, deadlineMs: this.time.remainingMs };
     scanIndex(this.parts, round, (outcome) =>
       outcome.ok ? this.onRound(outcome, sought) : this.fail(outcome.failure),
     );
@@ -119,7 +120,7 @@ class FindPath {
 
   /** Reads the first candidates whose states are not known yet, in one batch. */
   private onRound({ candidates: all, last, entriesSeen }: JoinedEntries, sought: number): void {
-    const { bucket, level, hedge } = this.request;
+    const { bucket, level, hedge, allowance } = this.request;
     this.entriesSeen += entriesSeen;
     const candidates = all.slice(0, Math.min(sought, this.readsMax));
     const end = candidates.length < all.length ? candidates.at(-1)?.place : last;
@@ -134,6 +135,7 @@ class FindPath {
         hedge,
         deadlineMs,
         readRepair: true,
+        allowance,
       }));
     if (reads.length > 0) this.parts.meter.count("murmur_index_reads_total", undefined, reads.length);
     batch(this.parts, { reads, writes: [] }, (outcome) => this.take(candidates, outcome.reads, end));

@@ -30,7 +30,8 @@ export interface IndexScanParts extends CoordinatorParts {
   readonly ring: CoordinatorParts["ring"] & { readonly layout: Layout };
 }
 
-export interface IndexScanRequest extends Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts"> {
+export interface IndexScanRequest
+  extends Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts" | "allowance"> {
   readonly index: KeptIndex;
   /** The round looks at the places with `from` <= place < `to`. */
   readonly from: Uint8Array;

@@ -32,6 +32,7 @@ import {
 } from "../replica/rows.js";
 import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
 import { isAgreed } from "./agreement.js";
+import type { Allowance } from "./allowance.js";
 import { type BatchingParts, batch, withSharedMessages } from "./batch.js";
 import {
   type CoordinatorParts,
@@ -56,6 +57,7 @@ interface ScanRequest {
   readonly level: Level;
   readonly deadlineMs: number;
   readonly hedge: Hedge;
+  readonly allowance?: Allowance | undefined;
 }
 
 interface Candidate {
@@ -163,6 +165,7 @@ export interface ListRequest {
   readonly level: Level;
   readonly deadlineMs: number;
   readonly hedge: Hedge;
+  readonly allowance?: Allowance | undefined;
 }
 
 export type ListOutcome =
@@ -217,9 +220,11 @@ class ListPath {
     const positions = this.positionsFrom(cursor);
     const share = Math.ceil((2 * this.sought) / positions.length) + SPARE_KEYS;
     const keysMax = Math.min(this.sought, share);
-    const { bucket, level, hedge } = this.request;
+    const { bucket, level, hedge, allowance } = this.request;
+    // Of the waves before, only the listed keys are kept.
+    allowance?.drop();
     const scanFrom = (position: Uint8Array, done: (outcome: ScanOutcome) => void) =>
-      scan(this.parts, { bucket, level, hedge, position, keysMax, deadlineMs: this.time.remainingMs }, done);
+      scan(this.parts, { bucket, level, hedge, allowance, position, keysMax, deadlineMs: this.time.remainingMs }, done);
     each(positions, scanFrom, (outcomes) => this.onWave(positions, outcomes));
   }
 
@@ -268,14 +273,22 @@ class ListPath {
 
   /** Reads the keys on which the owners differ, in one batch, and no more of them than have room in it. */
   private resolve(candidates: readonly Candidate[], cursor: Uint8Array | undefined, failure?: Failure): void {
-    const { bucket, level, hedge } = this.request;
+    const { bucket, level, hedge, allowance } = this.request;
     const disputed = candidates.filter(({ isUnanimous }) => !isUnanimous);
     const over = candidates.indexOf(disputed[this.disputedMax] as Candidate);
     if (over > 0) {
       const last = candidates[over - 1] as Candidate;
       return this.resolve(candidates.slice(0, over), positionAfter(last.row));
     }
-    const rest = { bucket, level, hedge, deadlineMs: this.time.remainingMs, readRepair: true, isInParts: true };
+    const rest = {
+      bucket,
+      level,
+      hedge,
+      allowance,
+      deadlineMs: this.time.remainingMs,
+      readRepair: true,
+      isInParts: true,
+    };
     const reads = disputed.map(({ row }) => ({ ...rest, key: keyOfRow(row), sort: sortOfRow(row) }));
     batch(this.alone, { reads, writes: [] }, (outcome) => {
       const outcomes = new Map(disputed.map((candidate, index) => [candidate, outcome.reads[index] as ReadOutcome]));

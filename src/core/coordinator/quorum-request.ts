@@ -12,7 +12,16 @@ import { hedgeAfterMs } from "../config/hedge-policy.js";
 import type { Cancel, Clock, NodeId } from "../ports.js";
 import { isOverload, type KeepHint, type OnReply, type Reply, type Request, type RequestOf } from "../rpc/messages.js";
 import type { Call, CancelRequest } from "../rpc/rpc.js";
-import type { CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall, RestartOptions } from "./coordinator.js";
+import { fetchedBytesOf } from "./allowance.js";
+import {
+  type CoordinatorParts,
+  type Failed,
+  type FailureKind,
+  failureBeforeSending,
+  type ReadRequest,
+  type ReplicaCall,
+  type RestartOptions,
+} from "./coordinator.js";
 import type { Group, Owner, Plan } from "./quorum.js";
 
 /**
@@ -30,11 +39,14 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   private readonly busy = new Set<NodeId>();
   /** Whether too many owners are busy, and the budget for spares is spent. */
   private isSpent = false;
+  /** The size of the largest reply. The owners mostly send the same, so the allowance pays for one of them. */
+  private takenBytes = 0;
+  private hasNoRoom = false;
 
   /** `done` is called exactly once. */
   constructor(
     protected readonly parts: CoordinatorParts,
-    protected readonly request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts">,
+    protected readonly request: Pick<ReadRequest, "level" | "deadlineMs" | "hedge" | "restarts" | "allowance">,
     protected readonly plan: Plan,
     private readonly question: RequestOf<Kind>,
     protected readonly done: (outcome: Outcome | Failed) => void,
@@ -48,6 +60,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   }
 
   begin(): void {
+    if (this.request.allowance?.wantsEstimate() && !this.takeRoom(this.expectedBytes(), "expected")) return;
     this.forFirst((node) => this.ask(node, "first"));
     this.forFirst((node) => this.hedges.watch(node));
   }
@@ -133,8 +146,38 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     return !this.failed.has(node) && (this.calls.hasAsked(node) || (alive && !this.isSpent));
   }
 
+  /** The size of this node's own copy, if the question is about one row. */
+  private expectedBytes(): number {
+    const asked: Request = this.question;
+    const row = asked.kind === "read" ? asked.rows[0] : asked.kind === "prepare" ? asked.rows[0]?.row : undefined;
+    return (row && this.parts.storedBytesOf?.(row)) ?? 0;
+  }
+
+  /** Takes room for a reply of this size. Without room the request fails, and the result is false. */
+  private takeRoom(bytes: number, when: "arrived" | "expected"): boolean {
+    if (bytes <= this.takenBytes) return true;
+    const refusal = this.request.allowance?.take(bytes - this.takenBytes, when);
+    this.takenBytes = bytes;
+    if (refusal === undefined) return true;
+    this.hasNoRoom = true;
+    this.finish(false);
+    this.forFirst((node) => this.calls.cancelRequest(node));
+    this.done({
+      ok: false,
+      failure: failureBeforeSending(refusal.kind, this.request.level, refusal.detail, this.plan),
+    });
+    return false;
+  }
+
+  /** Gives back the room of the replies, because the request drops them and begins again. */
+  protected dropReplies(): void {
+    this.request.allowance?.drop(this.takenBytes);
+    this.takenBytes = 0;
+  }
+
   private onRestart(restarts: number): void {
     this.finish(false);
+    this.dropReplies();
     this.beginAgain({ deadlineMs: this.calls.remainingMs, restarts });
   }
 
@@ -146,7 +189,8 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   private ask(node: NodeId, role: "first" | "hedge"): void {
     this.calls.ask<Kind>(node, role, this.question, (reply) => {
       // No reply: the deadline reports this replica as late.
-      if (reply === undefined) return;
+      if (reply === undefined || this.hasNoRoom) return;
+      if (!this.calls.isFinished && !this.takeRoom(fetchedBytesOf(reply), "arrived")) return;
       this.onReply(node, reply);
       this.decide();
     });

@@ -31,6 +31,7 @@ import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
 import type { Entry, Range, RangePage, RangeReply, Refused, Span } from "../rpc/messages.js";
+import type { Allowance } from "./allowance.js";
 import {
   type CoordinatorParts,
   type Failed,
@@ -57,6 +58,7 @@ interface RangePageRequest {
   readonly deadlineMs: number;
   readonly hedge: Hedge;
   readonly readRepair: boolean;
+  readonly allowance?: Allowance | undefined;
 }
 
 interface MergedPage extends Repaired {
@@ -309,6 +311,7 @@ export interface RangeRequest {
   readonly hedge: Hedge;
   /** Whether owners that are behind are repaired. */
   readonly readRepair: boolean;
+  readonly allowance?: Allowance | undefined;
 }
 
 export interface LivingCell {
@@ -371,8 +374,11 @@ class RangePath {
   }
 
   nextPage(): void {
-    const { bucket, level, hedge, readRepair, isReverse = false } = this.request;
+    const { bucket, level, hedge, readRepair, allowance, isReverse = false } = this.request;
+    // A count keeps nothing of its pages.
+    if (this.request.isCount) allowance?.drop();
     const page = {
+      allowance,
       bucket,
       span: this.span,
       isReverse,
@@ -389,13 +395,13 @@ class RangePath {
   }
 
   private readUnsettled(page: MergedPage): void {
-    const { bucket, key, level, hedge, readRepair } = this.request;
+    const { bucket, key, level, hedge, readRepair, allowance } = this.request;
     const settled: LivingCell[] = [];
     let hasFailed = false;
     for (const sort of page.unsettled) {
       read(
         this.parts,
-        { bucket, key, sort, level, hedge, readRepair, deadlineMs: this.time.remainingMs },
+        { bucket, key, sort, level, hedge, readRepair, allowance, deadlineMs: this.time.remainingMs },
         (outcome) => {
           if (hasFailed) return;
           hasFailed = !outcome.ok;

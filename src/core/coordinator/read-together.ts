@@ -14,6 +14,7 @@ import { lastStampOf } from "../crdt/causal-context.js";
 import type { View } from "../crdt/lattice.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Step } from "../rpc/agreement-messages.js";
+import type { Allowance } from "./allowance.js";
 import type { ReadOutcome } from "./coordinator.js";
 import { read } from "./read.js";
 import type { Item } from "./transaction.js";
@@ -47,6 +48,7 @@ export class ReadTogether {
     private readonly parts: TransactionParts,
     private readonly keys: readonly LocatedKey[],
     private readonly time: RequestTime,
+    private readonly allowance?: Allowance,
   ) {}
 
   /** `done` is called exactly once. */
@@ -61,10 +63,13 @@ export class ReadTogether {
   /** The outcome is undefined if no two rounds agree. */
   private readRounds(
     rounds: number,
-    before: readonly View[] | undefined,
+    before: readonly Stamp[] | undefined,
     done: (outcome?: ReadTogetherOutcome) => void,
   ): void {
+    // Only the versions of the round before are kept.
+    this.allowance?.drop();
     const options = {
+      allowance: this.allowance,
       level: "QUORUM",
       hedge: DEFAULT_HEDGE,
       readRepair: true,
@@ -79,7 +84,7 @@ export class ReadTogether {
         const views = outcomes.flatMap((outcome) => (outcome.ok ? outcome.view : []));
         if (views.length <= 1 || haveSameVersions(views, before)) done({ ok: true, views });
         else if (this.time.remainingMs <= 1) done(CONTENDED);
-        else if (rounds > 1) this.readRounds(rounds - 1, views, done);
+        else if (rounds > 1) this.readRounds(rounds - 1, views.map(versionOf), done);
         else done();
       },
     );
@@ -119,6 +124,6 @@ export function versionOf({ context }: View): Stamp {
   return lastStampOf(context) ?? NO_VERSION;
 }
 
-function haveSameVersions(views: readonly View[], before: readonly View[] | undefined): boolean {
-  return before?.every((view, index) => compareStamps(versionOf(view), versionOf(views[index] as View)) === 0) === true;
+function haveSameVersions(views: readonly View[], before: readonly Stamp[] | undefined): boolean {
+  return before?.every((version, index) => compareStamps(version, versionOf(views[index] as View)) === 0) === true;
 }

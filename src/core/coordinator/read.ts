@@ -106,6 +106,8 @@ function readHere(
   row: Uint8Array,
   ownAnswer: OwnAnswer,
 ): StateOutcome | undefined {
+  // The usual path looks up the size of the row before it reads it.
+  if (request.allowance?.isTight === true) return undefined;
   const { self, clock } = parts;
   const askedMs = clock.nowMs();
   const answer = ownAnswer(row);

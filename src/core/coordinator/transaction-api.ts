@@ -1,10 +1,12 @@
 /**
  * The requests and outcomes of transactions over several keys or cells of agreed buckets.
  */
+
 import type { Context } from "../crdt/causal-context.js";
 import type { View } from "../crdt/lattice.js";
 import type { ChangeId, Delete, Put } from "../crdt/operation.js";
 import type { Condition } from "../rpc/agreement-messages.js";
+import type { Allowance } from "./allowance.js";
 import type { Failed, ReadRequest } from "./coordinator.js";
 
 /** The most keys of one transaction, and the most bytes of the values that it writes. */
@@ -35,6 +37,8 @@ export interface TransactRequest {
   readonly beganMs?: number | undefined;
   /** Whether the caller knows that this name was never sent before. A refusal then need not be recorded. */
   readonly isFirst?: boolean | undefined;
+  /** The memory for the reads of a transaction that has no writes. */
+  readonly allowance?: Allowance | undefined;
   readonly deadlineMs: number;
 }
 
@@ -59,6 +63,7 @@ export type TransactOutcome =
 
 export interface ReadTogetherRequest {
   readonly keys: readonly TransactionKey[];
+  readonly allowance?: Allowance | undefined;
   readonly deadlineMs: number;
 }
 

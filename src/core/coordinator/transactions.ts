@@ -11,6 +11,7 @@ import type { NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { holds } from "./agreed-rules.js";
 import { isAgreed } from "./agreement.js";
+import type { Allowance } from "./allowance.js";
 import {
   type CoordinatorParts,
   type Failed,
@@ -62,8 +63,9 @@ export class Transactions {
   read(request: ReadTogetherRequest, done: (outcome: ReadTogetherOutcome) => void): void {
     const keys = request.keys.map((address) => this.located(address));
     const refusal = this.refusalOfKeys(keys);
-    if (refusal !== undefined) done(refusal);
-    else new ReadTogether(this.parts, keys, new RequestTime(this.parts.clock, request.deadlineMs)).begin(done);
+    if (refusal !== undefined) return done(refusal);
+    const time = new RequestTime(this.parts.clock, request.deadlineMs);
+    new ReadTogether(this.parts, keys, time, request.allowance).begin(done);
   }
 
   /** Makes all writes or none; `done` is called exactly once. */
@@ -77,7 +79,7 @@ export class Transactions {
     if (refusal !== undefined) return done(refusal);
     const time = new RequestTime(parts.clock, request.deadlineMs);
     const [first] = writes.sort((a, b) => compareBytes(a.row, b.row));
-    if (first === undefined) return this.check(checks, time, done);
+    if (first === undefined) return this.check(checks, time, done, request.allowance);
     const { id, isFirst } = request;
     const others = items.filter((item) => item !== first);
     let transaction: Transaction;
@@ -103,8 +105,8 @@ export class Transactions {
   }
 
   /** Tests conditions on the values of one moment. */
-  private check(items: readonly Item[], time: RequestTime, done: Done): void {
-    new ReadTogether(this.parts, items, time).begin((outcome) => {
+  private check(items: readonly Item[], time: RequestTime, done: Done, allowance?: Allowance): void {
+    new ReadTogether(this.parts, items, time, allowance).begin((outcome) => {
       if (!outcome.ok) return done(outcome);
       const failed = outcome.views.flatMap((view, index) => {
         const item = items[index] as Item;

@@ -524,7 +524,6 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
   const { turn, world, limits, ring, self, host, isAlive, latticeOf, bucketRefusal } = node;
   const { clock, meter, random } = world;
   const { hybridClock, lostData } = incarnation;
-  const { entryAges, replica } = local;
   const { peers, rpc } = network;
   const nodeOf = (actor: Actor) => peers.nodeOf(actor);
   const lostUpdates = new LostUpdates({
@@ -552,9 +551,10 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
     ring,
     call: withLatencyTracking(around, latencies, withCircuitBreaker(around, breaker, withRelays(around, rpc))),
     stepOf: (peer) => rpc.stepOf(peer),
+    storedBytesOf: (row) => world.storage.sizeOf?.(row) ?? 0,
     later,
     hybridClock,
-    entryAges,
+    entryAges: local.entryAges,
     latencies,
     budget,
     pendingHintBytes,
@@ -576,7 +576,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
   const lists = partsWith(new Latencies(limits, datacenterOf, latencies));
 
   const hotKeys = new HotKeys(clock);
-  const ownAnswer: OwnAnswer = (row) => replica.readWithoutWaiting(row);
+  const ownAnswer: OwnAnswer = (row) => local.replica.readWithoutWaiting(row);
   const readOwners: CoalescedReadsHost["read"] = (request, done) => read(single, request, done, ownAnswer);
   const coalescedReads = new CoalescedReads({ clock, meter, limits, hotKeys, read: readOwners });
   const increments = new CoalescedIncrements({ parts: many, windowMsOf: node.coalesceMsOf });

@@ -2,6 +2,7 @@
  * Changes several agreed keys atomically. The keys are read, the steps work on one draft for each, and a transaction
  * stores the drafts if no key has changed since its read. Otherwise all begins again.
  */
+
 import { setTimeout as pause } from "node:timers/promises";
 import {
   TRANSACTION_BYTES_MAX,
@@ -14,6 +15,7 @@ import { lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { Edge } from "../http/server/edge.js";
+import type { Claim } from "../http/server/read-budget.js";
 import { type Step, withReplyLimit } from "./command.js";
 import type { DeferredReply, Draft } from "./draft.js";
 import { type KeyChanges, runStep, UNREAD, versionIn } from "./key-changes.js";
@@ -21,6 +23,7 @@ import type { KeyTurn } from "./key-turns.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { Refusal, type Reply, unsupported } from "./reply.js";
+import { keepPart } from "./reply-room.js";
 import type { Statistics } from "./statistics.js";
 
 const LIMITS = `at most ${TRANSACTION_KEYS_MAX} keys, and writes at most ${TRANSACTION_BYTES_MAX} bytes`;
@@ -40,6 +43,11 @@ export interface AtomicChange {
   /** The key of each step. */
   readonly targets: readonly Target[];
   readonly watched: readonly Watched[];
+}
+
+/** A change with a claim for each of its keys, in the order of `keysOf`. The first also pays for what is common to all. */
+interface PaidChange extends AtomicChange {
+  readonly claims: readonly Claim[];
 }
 
 /** All keys of a change, each once. */
@@ -70,13 +78,13 @@ export class AtomicChanges {
   ) {}
 
   /** Returns the reply of each step, or undefined if a watched key has changed. */
-  make(change: AtomicChange): Promise<Reply[] | undefined> {
+  make(change: PaidChange): Promise<Reply[] | undefined> {
     if (!mayWrite(change)) return this.tryOnce(change);
     const turn = this.changes.turns.begin(keysOf(change).map(({ id }) => id));
     return this.tryUntilMade(change, turn).finally(turn.end);
   }
 
-  private async tryUntilMade(change: AtomicChange, turn: KeyTurn): Promise<Reply[] | undefined> {
+  private async tryUntilMade(change: PaidChange, turn: KeyTurn): Promise<Reply[] | undefined> {
     const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
     for (let tries = 1; ; tries++) {
       await turn.wait(tries > 1);
@@ -97,7 +105,7 @@ export class AtomicChanges {
     this.edge.log.warn(`a Redis client's ${command} was not atomic: an atomic change has ${LIMITS}`, { times });
   }
 
-  private async tryOnce(change: AtomicChange): Promise<Reply[] | undefined> {
+  private async tryOnce(change: PaidChange): Promise<Reply[] | undefined> {
     const keys = await this.open(change);
     const keyOf = (target: Target | undefined): OpenKey => keys.get((target as Target).id) as OpenKey;
     for (const { target, version } of change.watched) {
@@ -107,6 +115,7 @@ export class AtomicChanges {
     const replies: DeferredReply[] = [];
     for (const [index, step] of withReplyLimit(change.steps).entries()) {
       const { draft } = keyOf(change.targets[index]);
+      await keepPart(change.claims[0] as Claim, replies.at(-1), this.edge.limits);
       await step.prepare?.(draft);
       replies.push(await this.changes.slices.run(() => runStep(step, draft)));
     }
@@ -117,7 +126,7 @@ export class AtomicChanges {
   }
 
   /** Reads the keys, and returns them by their ids. */
-  private async open(change: AtomicChange): Promise<Map<string, OpenKey>> {
+  private async open(change: PaidChange): Promise<Map<string, OpenKey>> {
     const { changes, requests } = this;
     const targets = keysOf(change);
     // A key that is only overwritten is not read, so it cannot cause a conflict.
@@ -125,8 +134,12 @@ export class AtomicChanges {
     const needed = new Set(keysOf({ targets: looked, watched: change.watched }).map(({ id }) => id));
     // Before a write, single reads are enough: the transaction checks that they belong to one moment.
     const views = mayWrite(change)
-      ? await Promise.all(targets.map((target) => (needed.has(target.id) ? requests.read(target, "QUORUM") : UNREAD)))
-      : await requests.readTogether(targets);
+      ? await Promise.all(
+          targets.map((target, index) =>
+            needed.has(target.id) ? requests.read(target, "QUORUM", change.claims[index]) : UNREAD,
+          ),
+        )
+      : await requests.readTogether(targets, change.claims[0] as Claim);
     const keys = new Map<string, OpenKey>();
     for (const [index, target] of targets.entries()) {
       const view = views[index] as View;

@@ -4,35 +4,28 @@
  * Many clients send again what was not answered when a connection ended, and an increment would then count twice. So a
  * connection is not ended while a command that has begun lacks its reply, unless its client reads too slowly.
  */
+
 import type { Socket } from "node:net";
 import type { SharedServices } from "../http/server/extra-protocol.js";
 import { type Call, type Lane, laneOf } from "./command.js";
 import { Parser } from "./parser.js";
 import { asRefusal, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
+import { ReplyQueue } from "./reply-queue.js";
+import { hasLargeValues } from "./reply-room.js";
 import { type RedisNode, Session } from "./session.js";
 
-/** The most commands of one connection whose replies have not been sent. Further commands wait in the socket. */
-const PENDING_REPLIES_MAX = 256;
-/**
- * No command begins while the client has more than this to read. The limit is high, because some clients read nothing before
- * they have sent their whole pipeline.
- */
-const UNREAD_BYTES_MAX = 32 * 1024 * 1024;
 /** The socket is not read while so many bytes of commands wait to begin. */
 const UNBEGUN_BYTES_MAX = 64 * 1024;
 /** The system probes an idle connection after this time, so that those of lost clients end. */
 const KEEP_ALIVE_MS = 60_000;
 const RETRY_MS = 10;
+/** A command with so few arguments counts as one request, even if they are all keys. */
+const FEW_ARGUMENTS = 8;
 /** The commands that list keys. */
 const LISTINGS: ReadonlySet<string> = new Set(["SCAN", "KEYS", "DBSIZE", "FLUSHDB", "FLUSHALL"]);
 /** The commands that pass admission control, beside those on keys. */
 const OTHER_WORK: ReadonlySet<string> = new Set(["PUBLISH", "EXEC", ...LISTINGS]);
 const OVERLOADED = new Refusal("TRYAGAIN this node is overloaded and did nothing");
-
-interface PendingReply {
-  /** The encoded reply; undefined while its command is under way. */
-  text: string | undefined;
-}
 
 export class Connection {
   readonly openedMs: number = performance.now();
@@ -40,7 +33,7 @@ export class Connection {
   lastCommand = "NULL";
   private readonly parser = new Parser();
   private readonly session: Session;
-  private readonly pendingReplies: PendingReply[] = [];
+  private readonly replies: ReplyQueue;
   /** A command that waits for those before it. */
   private next: Call | undefined;
   private underWay = 0;
@@ -53,8 +46,6 @@ export class Connection {
   private retry: NodeJS.Timeout | undefined;
   private readonly admissionQueue: RedisNode["admissionQueue"];
   private readonly wake = (): void => this.schedule();
-  /** The bytes of messages in `pendingReplies`. */
-  private pushedBytes = 0;
 
   constructor(
     readonly socket: Socket,
@@ -63,6 +54,7 @@ export class Connection {
     id: number,
   ) {
     this.session = new Session(node, this, id);
+    this.replies = new ReplyQueue(socket, services.edge, node.counts);
     this.admissionQueue = node.admissionQueue;
     node.counts.sessions.add(this.session);
     socket.once("close", () => node.counts.sessions.delete(this.session));
@@ -79,15 +71,6 @@ export class Connection {
       services.edge.limits.headersDeadlineMs,
     );
     socket.once("close", () => clearTimeout(timer));
-  }
-
-  /** Lets `BackPressure` reach the socket as it does for an HTTP response, by `req.socket`. */
-  get req(): this {
-    return this;
-  }
-
-  get writableLength(): number {
-    return this.socket.destroyed ? 0 : this.socket.writableLength;
   }
 
   onData(chunk: Buffer): void {
@@ -118,14 +101,12 @@ export class Connection {
   push(message: Reply): void {
     const { meter, limits } = this.services.edge;
     if (this.isLeaving) return;
-    if (this.writableLength + this.pushedBytes > limits.subscriberBytesPendingMax) {
+    if (this.replies.writableLength > limits.subscriberBytesPendingMax) {
       meter.count("murmur_answers_cut_total");
       this.session.end();
       return this.leave();
     }
-    const text = encodeReply(message, this.session.protocol);
-    this.pushedBytes += text.length;
-    this.pendingReplies.push({ text });
+    this.replies.add(encodeReply(message, this.session.protocol));
     this.schedule();
   }
 
@@ -148,18 +129,17 @@ export class Connection {
         isStarved = outcome === "starved";
         if (outcome !== "begun") break;
       }
-    } while (this.send() && !isStarved);
+    } while (this.replies.send() && !isStarved);
+    if (this.replies.isHeldBack) this.wakeSoon();
     // A connection that may not begin a command must not hold up those behind it.
     if (!this.mayBegin()) this.leaveQueue();
-    if (this.pendingReplies.length === 0 && (this.isLeaving || (this.hasEnded && isStarved))) this.end();
+    if (this.replies.isEmpty && (this.isLeaving || (this.hasEnded && isStarved))) this.end();
     else if (!isStarved && this.parser.unreadBytes > UNBEGUN_BYTES_MAX) socket.pause();
     else if (socket.isPaused()) socket.resume();
   }
 
   private mayBegin(): boolean {
-    return (
-      !this.isLeaving && this.pendingReplies.length < PENDING_REPLIES_MAX && this.writableLength <= UNREAD_BYTES_MAX
-    );
+    return !this.isLeaving && this.replies.hasRoom;
   }
 
   private beginNext(): "begun" | "waits" | "starved" {
@@ -184,6 +164,7 @@ export class Connection {
     }
     this.lastCommand = call.name;
     this.lastCommandMs = performance.now();
+    this.session.account = this.services.edge.readBudget.open(this.replies);
     const reply = this.session.run(call);
     if (reply instanceof Promise) {
       this.lane = lane;
@@ -210,9 +191,12 @@ export class Connection {
     const { edge, admission } = this.services;
     // Without a queue, a pipeline would take again all room that it frees, and other connections would get none.
     if ((this.firstInQueue() ?? this.wake) !== this.wake) return OVERLOADED;
+    if (this.hasTooManyKeys(call)) return OVERLOADED;
     const problem = edge.enter(call.bytes);
     if (problem !== undefined) return refusalWith("TRYAGAIN", problem.detail);
-    if (admission.enter(requestKindOf(call))) return undefined;
+    // Pipelines of large reads would take all room at each moment, so they get only the share of batches.
+    const yields = this.underWay > 0 && edge.readBudget.isTight;
+    if (admission.enter(yields ? "many" : requestKindOf(call))) return undefined;
     edge.leave(call.bytes);
     return OVERLOADED;
   }
@@ -224,12 +208,23 @@ export class Connection {
   private triesAgain(call: Call): boolean {
     this.refusedSinceMs ??= performance.now();
     if (performance.now() - this.refusedSinceMs > this.services.edge.limits.requestDeadlineMs) return false;
-    // A listing needs more room than others, and would hold up those behind it.
-    if (requestKindOf(call) !== "many") this.admissionQueue.add(this.wake);
+    // A listing or a command on many keys needs more room than others, and would hold up those behind it.
+    if (requestKindOf(call) === "many" || this.hasTooManyKeys(call)) this.admissionQueue.delete(this.wake);
+    else this.admissionQueue.add(this.wake);
     // Room that requests over HTTP free wakes nobody.
+    this.wakeSoon();
+    return true;
+  }
+
+  private wakeSoon(): void {
     clearTimeout(this.retry);
     this.retry = setTimeout(this.wake, RETRY_MS);
-    return true;
+  }
+
+  /** Whether a command may have many keys, while the node has too many under way. Pipelines yield to other clients. */
+  private hasTooManyKeys({ name, args }: Call): boolean {
+    const { queue } = this.session.node;
+    return (args.length > FEW_ARGUMENTS || name === "EXEC") && (this.underWay > 0 ? queue.isCrowded : queue.isFull);
   }
 
   private firstInQueue(): (() => void) | undefined {
@@ -248,16 +243,20 @@ export class Connection {
   }
 
   private answer(reply: Reply): "begun" {
-    this.pendingReplies.push({ text: this.encoded(reply) });
+    this.replies.add(this.encoded(reply));
     return "begun";
   }
 
   private async answerLater(reply: Promise<Reply>, admitted: Call | undefined): Promise<void> {
-    const pending: PendingReply = { text: undefined };
-    this.pendingReplies.push(pending);
+    const { account } = this.session;
+    const pending = this.replies.reserve(account);
     this.underWay++;
     const { lastCommand: name, lastCommandMs: begunMs } = this;
-    pending.text = this.encoded(await reply);
+    const known = await reply;
+    const text = this.encoded(known);
+    const mayShare = account.bytes > 0 && hasLargeValues(known, text.length);
+    this.replies.fill(pending, text, mayShare ? account.bytes : text.length);
+    account.close();
     this.session.node.counts.countAnswer(name, performance.now() - begunMs);
     this.underWay--;
     if (admitted !== undefined) this.exit(admitted);
@@ -272,25 +271,6 @@ export class Connection {
     } catch (thrown) {
       return encodeReply(asRefusal(thrown), protocol);
     }
-  }
-
-  /** Writes the first replies, as far as they are known. Returns whether there was any. */
-  private send(): boolean {
-    const { pendingReplies, socket } = this;
-    let ready = "";
-    let count = 0;
-    for (const { text } of pendingReplies) {
-      if (text === undefined || this.writableLength + ready.length > UNREAD_BYTES_MAX) break;
-      ready += text;
-      count++;
-    }
-    pendingReplies.splice(0, count);
-    this.pushedBytes = pendingReplies.length === 0 ? 0 : Math.max(0, this.pushedBytes - ready.length);
-    if (count === 0 || !socket.writable) return count > 0;
-    this.session.node.counts.outputBytes += ready.length;
-    socket.write(ready, "latin1");
-    this.services.edge.backPressure.add(this);
-    return true;
   }
 
   /**

@@ -5,6 +5,7 @@
  *   agreed     the new value is written if the key is still as it was read; otherwise all begins again
  *   register   the new value is written; a new expiry alone loses to any newer value
  */
+
 import type { Level } from "../../core/config/limits.js";
 import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
@@ -14,6 +15,7 @@ import { withRepeats } from "../../core/crdt/redis-dependent-edits.js";
 import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from "../../core/crdt/redis-value.js";
 import { LargeKeyWarnings } from "../../core/replica/large-keys.js";
 import type { Edge } from "../http/server/edge.js";
+import type { Claim } from "../http/server/read-budget.js";
 import type { Step } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
@@ -22,6 +24,7 @@ import { type KeyTurn, KeyTurns } from "./key-turns.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
+import { keepPart } from "./reply-room.js";
 import type { Statistics } from "./statistics.js";
 import { TimeSlices } from "./time-slices.js";
 
@@ -39,6 +42,8 @@ export interface Job {
   /** The id of the connection that has sent the job. */
   readonly session: number;
   readonly bytes: number;
+  /** Pays for the replies. The first of the jobs that run together also pays for the key's value. */
+  readonly claim: Claim;
 }
 
 export const UNREAD: View = { contents: [], context: EMPTY_CONTEXT };
@@ -83,11 +88,11 @@ export class KeyChanges {
   }
 
   private async tryUntilMade(target: Target, jobs: readonly Job[], turn?: KeyTurn): Promise<(Reply[] | undefined)[]> {
-    const { read, write } = jobs[0] as Job;
+    const { read, write, claim } = jobs[0] as Job;
     const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
     for (let tries = 1; ; tries++) {
       if (turn !== undefined) await turn.wait(tries > 1);
-      const view = read === undefined ? UNREAD : await this.requests.read(target, read);
+      const view = read === undefined ? UNREAD : await this.requests.read(target, read, claim);
       const { draft, replies } =
         isLargeCollection(view) || jobs.some(hasScript)
           ? await this.workInSlices(target, view, jobs)
@@ -122,6 +127,7 @@ export class KeyChanges {
       if (bytes > REPLIES_BYTES_MAX || isLate) break;
       const own: DeferredReply[] | undefined = hasChanged(job, view, draft) ? undefined : [];
       for (const step of own === undefined ? [] : job.steps) {
+        await keepPart(job.claim, own?.at(-1), this.edge.limits);
         await step.prepare?.(draft);
         const reply = await this.slices.run(() => runStep(step, draft));
         if (typeof reply !== "function") bytes += sizeOf(reply);

@@ -2,15 +2,19 @@
  * The queue of each key at this node. Commands that come while one is under way wait, and then share one read and one
  * write. So a connection's commands on a key keep their order, and a hot key costs few round trips.
  */
+
 import type { Limits } from "../../core/config/limits.js";
 import { TransientMap } from "../../util/transient-map.js";
+import { type Account, Claim } from "../http/server/read-budget.js";
 import type { Job, KeyChanges } from "./key-changes.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal } from "./node-requests.js";
 import { asRefusal, JobRefusal, type Refusal, type Reply } from "./reply.js";
+import { memoryOf } from "./reply-room.js";
 
 interface Waiting {
   readonly job: Job;
+  readonly account: Account;
   readonly resolve: (replies: Reply[] | undefined) => void;
   readonly reject: (refusal: Refusal) => void;
 }
@@ -18,6 +22,7 @@ interface Waiting {
 /** The place of a change of several keys in the queue of one of them. */
 interface Turn {
   readonly session: number;
+  readonly account: Account;
   /** Whether the change only reads, so that it may run beside others that do. */
   readonly isShared: boolean;
   /** Tells the change that this key is free. Resolves when the change has ended. */
@@ -26,7 +31,16 @@ interface Turn {
 
 type Entry = Waiting | Turn;
 
+/**
+ * Each key of a command takes some kilobytes while it is under way, however small its value is. From the first number on,
+ * pipelines send their commands on many keys one at a time. From the second, no such command begins.
+ */
+const CROWDED_ENTRIES = 2048;
+const ENTRIES_MAX = 16_384;
+
 export class KeyQueue {
+  /** The entries of all queues, and those that are running. */
+  private entries = 0;
   private readonly queues = new TransientMap<string, Entry[]>();
 
   constructor(
@@ -34,36 +48,57 @@ export class KeyQueue {
     private readonly limits: Pick<Limits, "valueBytesMax">,
   ) {}
 
+  get isCrowded(): boolean {
+    return this.entries >= CROWDED_ENTRIES;
+  }
+
+  get isFull(): boolean {
+    return this.entries >= ENTRIES_MAX;
+  }
+
   /**
    * Queues a job, and resolves to one reply for each of its steps, or to undefined if its watched key has changed.
    * Rejects if the key could not be read or written.
    */
   add(target: Target, job: Job): Promise<Reply[] | undefined> {
-    return new Promise((resolve, reject) => this.enqueue(target, { job, resolve, reject }));
+    return new Promise((resolve, reject) => this.enqueue(target, { job, account: job.claim.account, resolve, reject }));
   }
 
   /**
    * Runs `change` when it is the first in the queues of all these keys, which must differ. It enters all queues at
-   * once, so two changes have the same order in each, and cannot wait for each other.
+   * once, so two changes have the same order in each, and cannot wait for each other. It gets a claim for each key.
    */
-  addToAll<Result>(
+  addToAll(
     targets: readonly Target[],
     turn: Omit<Turn, "take">,
-    change: () => Promise<Result>,
-  ): Promise<Result> {
+    change: (claims: readonly Claim[]) => Promise<Reply[] | undefined>,
+  ): Promise<Reply[] | undefined> {
     const turnAt = (target: Target) =>
       new Promise<void>((resolve) => {
         const take = (): Promise<unknown> => {
           resolve();
-          return result.catch(asRefusal);
+          return ended;
         };
         this.enqueue(target, { ...turn, take });
       });
-    const result: Promise<Result> = Promise.all(targets.map(turnAt)).then(change);
+    const run = async (): Promise<Reply[] | undefined> => {
+      const claims = targets.map(({ id }) => new Claim(turn.account, [this.queues.get(id) ?? []]));
+      let replies: Reply[] | undefined;
+      try {
+        replies = await change(claims);
+        return replies;
+      } finally {
+        new Claim(turn.account).hold(memoryOf(replies, release(claims)));
+      }
+    };
+    const result: Promise<Reply[] | undefined> = Promise.all(targets.map(turnAt)).then(run);
+    // The queues must not keep the replies while they wait for the other changes that run beside this one.
+    const ended: Promise<unknown> = result.then(() => {}, asRefusal);
     return result;
   }
 
   private enqueue(target: Target, entry: Entry): void {
+    this.entries++;
     const queue = this.queues.get(target.id);
     if (queue !== undefined) return void queue.push(entry);
     const first = [entry];
@@ -77,11 +112,20 @@ export class KeyQueue {
   }
 
   private async work(target: Target, queue: Entry[]): Promise<void> {
-    for (let first = queue[0]; first !== undefined; first = queue[0]) {
-      if ("job" in first) await this.run(target, this.takeAlike(queue));
-      else await Promise.all(takeTurns(queue).map((turn) => turn.take()));
+    while (queue.length > 0) {
+      const before = queue.length;
+      const ended = this.runNext(target, queue);
+      const taken = before - queue.length;
+      await ended;
+      this.entries -= taken;
     }
     this.queues.delete(target.id);
+  }
+
+  /** This is apart from `work`, whose variables would keep an entry and its replies alive after their end. */
+  private runNext(target: Target, queue: Entry[]): Promise<unknown> {
+    if ("job" in (queue[0] as Entry)) return this.run(target, this.takeAlike(queue));
+    return Promise.all(takeTurns(queue).map((turn) => turn.take()));
   }
 
   /**
@@ -112,27 +156,50 @@ export class KeyQueue {
     return taken;
   }
 
-  private async run(target: Target, together: readonly Waiting[]): Promise<void> {
-    for (let left = together; left.length > 0; ) left = await this.runFirst(target, left);
+  /** Each job leaves `together` when it has ended, so that its replies are not kept. */
+  private async run(target: Target, together: Waiting[]): Promise<void> {
+    while (together.length > 0) {
+      if (await this.runFirst(target, together)) continue;
+      while (together.length > 0) await this.runFirst(target, together.splice(0, 1));
+    }
   }
 
-  /** Runs all jobs, or the first ones if their replies are large. Returns those that are left. */
-  private async runFirst(target: Target, together: readonly Waiting[]): Promise<readonly Waiting[]> {
+  /** Runs all jobs, or the first ones if their replies are large. Returns false if each has to run by itself. */
+  private async runFirst(target: Target, together: Waiting[]): Promise<boolean> {
+    const jobs = together.map(({ job }) => job);
+    const claims = jobs.map(({ claim }) => claim);
+    const blocked = [together, this.queues.get(target.id) ?? []];
+    for (const claim of claims) claim.blocked = blocked;
     try {
-      const jobs = together.map(({ job }) => job);
       const replies = await this.changes.make(target, jobs);
-      for (const [index, own] of replies.entries()) together[index]?.resolve(own);
-      return together.slice(replies.length);
+      const readBytes = Math.ceil(release(claims) / replies.length);
+      for (let index = 0; index < replies.length; index++) {
+        const own = replies[index];
+        claims[index]?.hold(memoryOf(own, readBytes));
+        together[index]?.resolve(own);
+      }
+      together.splice(0, replies.length);
     } catch (thrown) {
+      release(claims);
       const refusal = asRefusal(thrown);
       const isTooLarge = refusal instanceof FailureRefusal && refusal.failure.kind === "too-large";
       // No command is refused for the size of the others, or for a script of theirs.
-      if ((isTooLarge || refusal instanceof JobRefusal) && together.length > 1)
-        for (const waiting of together) await this.run(target, [waiting]);
-      else for (const { reject } of together) reject(refusal);
-      return [];
+      if ((isTooLarge || refusal instanceof JobRefusal) && together.length > 1) return false;
+      for (const { reject } of together.splice(0)) reject(refusal);
     }
+    return true;
   }
+}
+
+/** Gives back the bytes of these claims, and returns their sum. */
+function release(claims: readonly Claim[]): number {
+  let bytes = 0;
+  for (const claim of claims) {
+    bytes += claim.bytes;
+    claim.hold(0);
+    claim.blocked = undefined;
+  }
+  return bytes;
 }
 
 /** Takes the turn at the head of a queue, or all shared turns that follow each other there. */

@@ -2,7 +2,9 @@
  * Sends the reads and writes of Redis commands to the node. The requests of one iteration of the event loop go as
  * batches, which share their messages to other nodes. A failure is thrown as a refusal that Redis' clients understand.
  */
+
 import type { Level } from "../../core/config/limits.js";
+import type { Allowance } from "../../core/coordinator/allowance.js";
 import type { BatchOutcome, BatchRequest } from "../../core/coordinator/batch.js";
 import type {
   Failure,
@@ -22,9 +24,12 @@ import type {
 import { entryNameOf } from "../../core/crdt/encoding.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { resultOf } from "../http/routes/read-key.js";
+import { noRoom, sizeOfRead, sizeOfViews } from "../http/server/budgeted-reads.js";
 import type { Edge } from "../http/server/edge.js";
+import { Claim, type FetchPlan } from "../http/server/read-budget.js";
 import type { Target } from "./keyspace.js";
 import { Refusal, UNSUPPORTED } from "./reply.js";
+import { roomWaitMs } from "./reply-room.js";
 
 /** Some clients repeat a command after these codes, so they are only for commands that have done nothing. */
 const CODES: Partial<Record<Failure["kind"], string>> = {
@@ -60,8 +65,12 @@ class Batcher<Request, Outcome> {
   ) {}
 
   ask(request: Request): Promise<Outcome> {
+    return new Promise((done) => this.add(request, done));
+  }
+
+  add(request: Request, done: (outcome: Outcome) => void): void {
     if (this.waiting.length === 0) setImmediate(() => this.release());
-    return new Promise((done) => this.waiting.push({ request, done }));
+    this.waiting.push({ request, done });
   }
 
   private release(): void {
@@ -75,6 +84,47 @@ class Batcher<Request, Outcome> {
         for (const [index, { done }] of batch.entries()) done(outcomes[index] as Outcome);
       });
     }
+  }
+}
+
+/** The read of one key. Each attempt has the whole deadline. */
+class KeyPlan implements FetchPlan<ReadOutcome> {
+  constructor(
+    private readonly edge: Edge,
+    private readonly reads: Batcher<ReadRequest, ReadOutcome>,
+    private readonly target: Target,
+    private readonly level: Level,
+  ) {}
+
+  get waitMs(): number {
+    return roomWaitMs(this.edge.limits);
+  }
+
+  run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
+    const { edge, level } = this;
+    const {
+      bucket,
+      key,
+      settings: { hedge },
+    } = this.target;
+    const deadlineMs = edge.limits.requestDeadlineMs;
+    const request = { bucket, key, level, deadlineMs, hedge, readRepair: true, isInParts: true, allowance };
+    // Values that have waited for room would overfill a batch.
+    if (waitedMs > 0) return edge.node.read(request, done);
+    this.reads.add(request, (outcome) => {
+      if (outcome.ok || outcome.failure.kind !== "too-large") return done(outcome);
+      // The value had no room beside the others of its batch.
+      allowance.drop();
+      edge.node.read(request, done);
+    });
+  }
+
+  sizeOf(outcome: ReadOutcome): number | undefined {
+    return sizeOfRead(outcome);
+  }
+
+  refused(): ReadOutcome {
+    return noRoom(this.level);
   }
 }
 
@@ -108,16 +158,16 @@ export class NodeRequests {
     this.updates = gatherWrites();
   }
 
-  async read({ bucket, key, settings: { hedge } }: Target, level: Level): Promise<View> {
+  /** Reads a key. Its value counts toward `claim`; a caller that drops the value at once needs none. */
+  async read(target: Target, level: Level, claim?: Claim): Promise<View> {
     const { edge } = this;
+    const { bucket } = target;
     const startedMs = performance.now();
-    const deadlineMs = edge.limits.requestDeadlineMs;
-    const request = { bucket, key, level, deadlineMs, hedge, readRepair: true, isInParts: true };
-    let outcome = await this.reads.ask(request);
-    // The value had no room beside the others of its batch.
-    if (!outcome.ok && outcome.failure.kind === "too-large") {
-      outcome = await new Promise((done) => edge.node.read(request, done));
-    }
+    const paying = claim ?? new Claim(edge.readBudget.open());
+    const outcome = await new Promise<ReadOutcome>((done) =>
+      paying.fetch(new KeyPlan(edge, this.reads, target, level), done),
+    );
+    if (claim === undefined) paying.account.close();
     edge.record("read", bucket, level, resultOf(outcome), startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome.view;
@@ -138,11 +188,17 @@ export class NodeRequests {
   }
 
   /** Reads the values that agreed keys have at one moment. */
-  async readTogether(targets: readonly Target[]): Promise<readonly View[]> {
+  async readTogether(targets: readonly Target[], claim: Claim): Promise<readonly View[]> {
     const { node, limits } = this.edge;
     const startedMs = performance.now();
     const request = { keys: targets.map(({ bucket, key }) => ({ bucket, key })), deadlineMs: limits.requestDeadlineMs };
-    const outcome = await new Promise<ReadTogetherOutcome>((done) => node.readTogether(request, done));
+    const plan: FetchPlan<ReadTogetherOutcome> = {
+      waitMs: roomWaitMs(limits),
+      run: (allowance, _waitedMs, done) => node.readTogether({ ...request, allowance }, done),
+      sizeOf: sizeOfViews,
+      refused: noRoom,
+    };
+    const outcome = await new Promise<ReadTogetherOutcome>((done) => claim.fetch(plan, done));
     this.recordAll("read", targets, outcome, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome.views;
@@ -179,7 +235,7 @@ export class NodeRequests {
     const startedMs = performance.now();
     const level = chosen ?? consistency.read;
     const request = { bucket, after, keysMax, level, hedge, deadlineMs: edge.limits.requestDeadlineMs };
-    const outcome = await new Promise<ListOutcome>((done) => edge.node.list(request, done));
+    const outcome = await new Promise<ListOutcome>((done) => edge.reads.list(request, done));
     edge.time("list", bucket, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome;

@@ -6,6 +6,7 @@
  *   session.ts       its entry in commands/ plans a step for each key; keyspace.ts finds their buckets
  *   key-queue.ts     steps on one key come together
  *   key-changes.ts   they work on a draft of the key, which node-requests.ts reads and writes
+ *   reply-queue.ts   its reply waits for those before it
  *
  * several-keys.ts chooses how a command on several keys runs, and atomic-changes.ts makes a transaction of it.
  */

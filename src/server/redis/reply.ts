@@ -64,8 +64,18 @@ const FRAME_BYTES = 6;
 export function sizeOf(reply: Reply): number {
   if (typeof reply === "string") return reply.length + FRAME_BYTES;
   if (reply instanceof Refusal) return reply.text.length;
-  const items: readonly Reply[] = reply instanceof ProtocolReply ? reply.items : Array.isArray(reply) ? reply : [];
-  return items.reduce<number>((bytes, item) => bytes + sizeOf(item), 0);
+  return partsOf(reply).reduce<number>((bytes, item) => bytes + sizeOf(item), 0);
+}
+
+/** The number of texts and numbers in a reply. It is at least 1. */
+export function itemsIn(reply: Reply): number {
+  return partsOf(reply).reduce<number>((count, item) => count + itemsIn(item), 0) || 1;
+}
+
+const NO_PARTS: readonly Reply[] = [];
+
+function partsOf(reply: Reply): readonly Reply[] {
+  return reply instanceof ProtocolReply ? reply.items : Array.isArray(reply) ? reply : NO_PARTS;
 }
 
 /** Encodes a reply in RESP2 or RESP3. Throws a refusal if the reply is too large. */

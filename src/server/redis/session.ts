@@ -1,11 +1,13 @@
 /**
  * A session: what one connection has chosen and may do, and the way of its commands from their words to their replies.
  */
+
 import type { Socket } from "node:net";
 import type { Limits } from "../../core/config/limits.js";
 import { TRANSACTION_KEYS_MAX } from "../../core/coordinator/transaction-api.js";
 import type { RequiredRole } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
+import { type Account, Claim } from "../http/server/read-budget.js";
 import { type AtomicChange, type AtomicChanges, keysOf, mayWrite, TOO_LARGE, type Watched } from "./atomic-changes.js";
 import { RefusedChoices } from "./choices.js";
 import {
@@ -81,6 +83,8 @@ function keyBytesMax({ valueBytesMax, keyBytesMax }: Limits): number {
 
 export class Session {
   protocol: Protocol = 2;
+  /** The account of the command that began last. Only a command that runs alone may use it after an `await`. */
+  account!: Account;
   db = 0;
   name = "";
   readonly library = { name: "", version: "" };
@@ -281,7 +285,8 @@ export class Session {
     // A write must not rest on a read that is weaker than itself.
     if (kind === "agreed" && (write ?? watched) !== undefined) read = "QUORUM";
     else if (read !== undefined && write !== undefined) read = levelBeforeWrite(read, write);
-    const replies = this.node.queue.add(target, { steps, read, write, watched, session: this.id, bytes });
+    const claim = new Claim(this.account);
+    const replies = this.node.queue.add(target, { steps, read, write, watched, session: this.id, bytes, claim });
     if (write !== undefined) this.noteWrite(replicasAt(write, settings), replies);
     return replies;
   }
@@ -303,7 +308,8 @@ export class Session {
       );
     }
     const { queue, atomicChanges } = this.node;
-    const replies = queue.addToAll(keys, { session: this.id, isShared: !writes }, () => atomicChanges.make(change));
+    const turn = { session: this.id, account: this.account, isShared: !writes };
+    const replies = queue.addToAll(keys, turn, (claims) => atomicChanges.make({ ...change, claims }));
     if (writes) this.noteWrite(Math.min(...keys.map(({ settings }) => replicasAt(write, settings))), replies);
     return replies;
   }

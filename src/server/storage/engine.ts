@@ -28,6 +28,8 @@ import { Table } from "./table.js";
 export interface StorageEngine {
   /** Returns the durable value. `isPending` says that the group that is being written may contain this key. */
   read(key: Uint8Array, isPending: boolean): Uint8Array | undefined;
+  /** See `Storage.sizeOf`. */
+  sizeOf?(key: Uint8Array): number;
   /** Returns durable rows, as `Storage.scan` describes. */
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): Row[];
   /**
@@ -103,6 +105,10 @@ export class WalEngine implements StorageEngine {
 
   read(key: Uint8Array, isPending: boolean): Uint8Array | undefined {
     return (isPending && this.isSyncing ? this.before : this.written).get(key);
+  }
+
+  sizeOf(key: Uint8Array): number {
+    return this.written.sizeOf(key);
   }
 
   scan(from: Uint8Array, to: Uint8Array, rowsMax: number, bytesMax: number, order?: ScanOrder): Row[] {

@@ -147,6 +147,10 @@ export class SqliteStorage implements Storage {
     return rows;
   }
 
+  sizeOf(key: Uint8Array): number {
+    return this.isSlow(key) ? 0 : (this.engine.sizeOf?.(key) ?? 0);
+  }
+
   isSlow(read?: Read): boolean {
     return this.ahead.isSlow(read) && this.phase !== "closed";
   }

@@ -30,6 +30,10 @@ export const JOINED = `(SELECT key, CASE typeof(value)
   WHEN 'integer' THEN coalesce((SELECT value FROM large WHERE id = rows.value AND key = rows.key), x'')
   ELSE value END AS value FROM rows)`;
 
+/** SQLite takes the length of a column from the head of its row. For an expression like `JOINED` it would read the value. */
+const JOINED_SIZE = `CASE typeof(value)
+  WHEN 'integer' THEN (SELECT length(value) FROM large WHERE id = rows.value) ELSE length(value) END`;
+
 /**
  * The rows in a file of any format, through one connection.
  *
@@ -38,6 +42,7 @@ export const JOINED = `(SELECT key, CASE typeof(value)
  */
 export class Table {
   private readonly getValue;
+  private readonly getSize;
   private readonly getRange;
   private readonly getReverseRange;
   private readonly large: LargeValues | undefined;
@@ -60,6 +65,8 @@ export class Table {
     this.large = hasLargeTable(tableFormatOf(connection)) ? new LargeValues(connection) : undefined;
     const rows = this.large === undefined ? "rows" : JOINED;
     this.getValue = connection.prepare<[Uint8Array], Uint8Array>(`SELECT value FROM ${rows} WHERE key = ?`).pluck();
+    const size = this.large === undefined ? "length(value)" : JOINED_SIZE;
+    this.getSize = connection.prepare<[Uint8Array], number | null>(`SELECT ${size} FROM rows WHERE key = ?`).pluck();
     const range = `SELECT key, ${scanned} AS value FROM ${rows} WHERE key >= ? AND key < ? ORDER BY key`;
     // With a bare parameter as its limit, SQLite compiles the statement anew for each scan. That takes about 40 us.
     this.getRange = connection.prepare<[Uint8Array, Uint8Array, number], Row>(`${range} LIMIT +?`);
@@ -82,6 +89,16 @@ export class Table {
       return soundBytes(this.getValue.get(key));
     } catch (error) {
       throw damageOf(error);
+    }
+  }
+
+  /** See `Storage.sizeOf`. */
+  sizeOf(key: Uint8Array): number {
+    try {
+      return this.getSize.get(key) ?? 0;
+    } catch {
+      // The read that follows meets the same damage, and reports it.
+      return 0;
     }
   }
 

@@ -89,6 +89,10 @@ const REQUESTS: Metrics = {
   murmur_requests_admitted: gauge("Requests in progress, from their first line to the end of their response."),
   murmur_requests_pending: gauge("Requests that wait for replicas. Each item of a batch counts."),
   murmur_body_bytes_pending: gauge("Bytes of request bodies that are being received or stored."),
+  murmur_read_bytes_pending: gauge("Bytes of reads that count toward readBytesPendingMax."),
+  murmur_read_waits_total: counter("Large reads that found no room within readBytesPendingMax.", {
+    outcome: "resumed, refused",
+  }),
   murmur_connections: gauge("Open connections of clients."),
   murmur_connections_refused_total: counter("Connections refused because connectionsMax were open."),
   murmur_answers_cut_total: counter("Responses cut off because the client did not read them."),

@@ -142,7 +142,7 @@ test("parameters reach the store", async () => {
   assert.equal(edge.store.reads.at(-1)?.readRepair, true);
   await edge.ask("GET", "/v1/buckets/users/keys/a?&r=ONE&readRepair=never&hedge=never&timeout=500ms&");
   const hedge = { after: { kind: "never" }, budgetPercent: 10 };
-  const { key: _key, ...read } = edge.store.reads.at(-1) ?? {};
+  const { key: _key, allowance: _allowance, ...read } = edge.store.reads.at(-1) ?? {};
   assert.deepEqual(read, {
     bucket: "users",
     sort: undefined,

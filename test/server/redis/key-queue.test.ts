@@ -1,6 +1,8 @@
 /** The queue of a key: which commands share one read and one write, and in which order they are served. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Claim, ReadBudget } from "../../../src/server/http/server/read-budget.js";
 import type { Job, KeyChanges } from "../../../src/server/redis/key-changes.js";
 import { KeyQueue } from "../../../src/server/redis/key-queue.js";
 import type { Target } from "../../../src/server/redis/keyspace.js";
@@ -21,9 +23,11 @@ function queueOf(onChange: (numbers: number[]) => Promise<void> | void = () => {
     return numbers.map((number) => [number]);
   };
   const queue = new KeyQueue({ make } as KeyChanges, { valueBytesMax: VALUE_BYTES_MAX });
+  const limits = { readBytesPendingMax: VALUE_BYTES_MAX, requestsPendingMax: 1 };
+  const budget = new ReadBudget(limits, { count: () => {} }, { flowingBytes: 0 });
   const add = (differences: Partial<Job> = {}) => {
     const usual = { steps: [], read: "QUORUM", write: "QUORUM", watched: undefined, session: jobs.length, bytes: 1 };
-    const job = { ...usual, ...differences } as Job;
+    const job = { ...usual, claim: new Claim(budget.open()), ...differences } as Job;
     jobs.push(job);
     return queue.add(TARGET, job);
   };

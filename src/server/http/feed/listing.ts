@@ -7,10 +7,12 @@
  *
  *     the feed's cursor . when the listing began . a page token, as in a list of keys
  */
+
 import type { Failed, ReadOutcome } from "../../../core/coordinator/coordinator.js";
 import type { FeedChange } from "../../../core/coordinator/feed-api.js";
 import type { ListOutcome, ListPosition } from "../../../core/coordinator/list.js";
 import type { RangeOutcome } from "../../../core/coordinator/range.js";
+import { bytesOfView } from "../../../core/crdt/lattice.js";
 import { orderedToken } from "../../../core/replica/rows.js";
 import { equalBytes } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
@@ -19,6 +21,7 @@ import { timeLeftMs } from "../../../util/request-time.js";
 import type { KeyQuery } from "../query.js";
 import { readPageToken } from "../routes/list.js";
 import type { Edge } from "../server/edge.js";
+import type { Account } from "../server/read-budget.js";
 
 /** How far a listing has come. */
 export interface Listing {
@@ -58,6 +61,8 @@ export class ListingPage {
   private valueBytes = 0;
   private position: ListPosition | undefined;
   private readonly itemsMax: number;
+  /** Pays for the values that the page keeps while it reads further rows. */
+  private readonly account: Account;
 
   constructor(
     private readonly edge: Edge,
@@ -66,6 +71,7 @@ export class ListingPage {
     private readonly after: ListPosition | undefined,
   ) {
     this.position = after;
+    this.account = edge.readBudget.open();
     this.itemsMax = Math.min(query.keysMax, edge.limits.listKeysMax, edge.batchItemsMax);
   }
 
@@ -74,6 +80,7 @@ export class ListingPage {
     if (!listed.ok) return listed;
     const hasCells = this.edge.bucket(this.bucket).cells !== undefined;
     const end = await (hasCells ? this.readRows(listed.keys) : this.readKeys(listed.keys));
+    this.account.close();
     if (typeof end === "object" && this.position === this.after) return end;
     return { ok: true, changes: this.changes, next: end === "all" ? listed.next : this.position };
   }
@@ -88,14 +95,14 @@ export class ListingPage {
     const { key, prefix, deadlineMs } = this.query;
     if (key !== undefined) return { ok: true, keys: [key], next: undefined };
     const page = { after: this.after, prefix, keysMax: this.itemsMax, deadlineMs: deadlineMs * EARLY_SHARE };
-    return new Promise((resolve) => this.edge.node.list({ ...this.reading, ...page }, resolve));
+    return new Promise((resolve) => this.edge.reads.list({ ...this.reading, ...page }, resolve));
   }
 
   private async readKeys(keys: readonly Uint8Array[]): Promise<"all" | "some" | Failed> {
     const { reading, edge } = this;
     const reads = keys.map((key) => ({ ...reading, key }));
     const outcomes = await new Promise<readonly ReadOutcome[]>((resolve) =>
-      edge.node.batch({ reads, writes: [] }, (outcome) => resolve(outcome.reads)),
+      edge.reads.batch({ reads, writes: [] }, (outcome) => resolve(outcome.reads)),
     );
     for (const [index, key] of keys.entries()) {
       const outcome = outcomes[index] as ReadOutcome;
@@ -119,7 +126,7 @@ export class ListingPage {
       const isLate = performance.now() - this.startedMs > this.query.deadlineMs * EARLY_SHARE;
       if (first > 0 && (isLate || this.isFull)) return "some";
       const some = keys.slice(first, first + count);
-      const ranges = await Promise.all(some.map((key) => this.readCells(key)));
+      const ranges = await Promise.all(some.map((key) => this.readCells(key).then((range) => this.kept(range))));
       for (const [index, key] of some.entries()) {
         const range = ranges[index] as RangeOutcome;
         if (!range.ok) return range;
@@ -135,11 +142,16 @@ export class ListingPage {
     return "all";
   }
 
+  private kept(range: RangeOutcome): RangeOutcome {
+    for (const { view } of range.ok ? range.cells : []) this.edge.readBudget.add(this.account, bytesOfView(view));
+    return range;
+  }
+
   private readCells(key: Uint8Array): Promise<RangeOutcome> {
     const { after, edge } = this;
     const from = after !== undefined && after.sort.length > 0 && equalBytes(after.key, key) ? after.sort : undefined;
     const cellsMax = Math.min(this.itemsMax - this.changes.length, edge.limits.rangeItemsMax);
-    return new Promise((resolve) => edge.node.range({ ...this.reading, key, from, to: undefined, cellsMax }, resolve));
+    return new Promise((resolve) => edge.reads.range({ ...this.reading, key, from, to: undefined, cellsMax }, resolve));
   }
 
   private get isFull(): boolean {

@@ -97,7 +97,7 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
   // A connection stays open when its client has ended its side, so that is all that a client's leaving may show.
   const socket = request instanceof FramedRequest ? undefined : request.socket.once("end", onLeft);
   const outcome = new Promise<ChangesOutcome>((resolve) => {
-    const endWait = edge.node.changes({ bucket, after, prefix, key, limit, waitMs, deadlineMs, hedge }, resolve);
+    const endWait = edge.reads.changes({ bucket, after, prefix, key, limit, waitMs, deadlineMs, hedge }, resolve);
     edge.waitingReaders.set(response, endWait);
   });
   return outcome.finally(() => {

@@ -68,7 +68,7 @@ function beginFind(
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
-  edge.node.find({ bucket, index: name, query, isReverse, after, itemsMax, level, deadlineMs, hedge }, (outcome) => {
+  edge.reads.find({ bucket, index: name, query, isReverse, after, itemsMax, level, deadlineMs, hedge }, (outcome) => {
     edge.leave(0);
     edge.count("read", bucket, level, outcome.ok ? "ok" : outcome.failure.kind);
     edge.time("list", bucket, startedMs);

@@ -55,7 +55,7 @@ function beginList(
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
   const { level, deadlineMs, keysMax, hedge, prefix } = query;
-  edge.node.list({ bucket, after, prefix, keysMax, level, deadlineMs, hedge }, (outcome) => {
+  edge.reads.list({ bucket, after, prefix, keysMax, level, deadlineMs, hedge }, (outcome) => {
     edge.leave(0);
     edge.time("list", bucket, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);

@@ -1,12 +1,14 @@
 /**
  * Routes about the owners of a key: who they are, and what each of them holds.
  */
+
 import { asBuffer, utf8 } from "../../../util/bytes.js";
 import { reportAddress } from "../address.js";
 import { DURATION_SCHEMA } from "../openapi/schemas.js";
-import { Problem } from "../problem.js";
+import { overloaded, Problem } from "../problem.js";
 import { cellRefusal, sortRefusal, timeoutMsOf } from "../query.js";
-import { OWNERS, REPLICAS } from "../reports/reports.js";
+import { OWNERS, REPLICAS, type ReplicasReport } from "../reports/reports.js";
+import { NO_ROOM } from "../server/read-budget.js";
 import { type Route, route } from "./route.js";
 
 /** The routes about the owners of a key. Each has a second form with the key in base64url: see address.ts. */
@@ -62,10 +64,14 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
         type: cells ?? type,
       };
       return new Promise((resolve) =>
-        edge.reports.replicas({ bucket, key, sort, deadlineMs: query.timeout }, (replicas) => {
-          edge.leave(0);
-          resolve({ ...about, replicas });
-        }),
+        edge.reads.ofUnknownSize<ReplicasReport["replicas"]>(
+          query.timeout,
+          (deadlineMs, done) => edge.reports.replicas({ bucket, key, sort, deadlineMs }, done),
+          (replicas) => {
+            edge.leave(0);
+            resolve(replicas === undefined ? overloaded(NO_ROOM.detail) : { ...about, replicas });
+          },
+        ),
       );
     },
   }),

@@ -47,7 +47,7 @@ function deleteRange(call: HttpCall): Problem | undefined {
   const cellsMax = Math.min(query.keysMax, edge.batchItemsMax);
   const readLevel = readLevelBefore(level, ownersCount(bucket.replication));
   const page = { ...address, from, to, cellsMax, level: readLevel, hedge, readRepair: true };
-  edge.node.range({ ...page, deadlineMs: query.deadlineMs * READING_SHARE }, (outcome) => {
+  edge.reads.range({ ...page, deadlineMs: query.deadlineMs * READING_SHARE }, (outcome) => {
     const finish = (problem?: Problem) => {
       edge.leave(0);
       edge.time("batch", address.bucket, startedMs);
@@ -149,7 +149,7 @@ function beginRange(call: HttpCall): Problem | undefined {
   const { isReverse, isCount, level, deadlineMs, hedge, readRepair } = query;
   const cellsMax = isCount ? edge.limits.rangeItemsMax : query.keysMax;
   const asked = { ...address, from, to, isReverse, isCount, cellsMax, level, deadlineMs, hedge, readRepair };
-  edge.node.range(asked, (outcome) => {
+  edge.reads.range(asked, (outcome) => {
     edge.leave(0);
     edge.record("read", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);

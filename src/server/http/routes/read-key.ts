@@ -85,7 +85,7 @@ export function read(call: HttpCall): Problem | undefined {
     if (!outcome.ok) sendFailure(edge, response, outcome.failure);
     else answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) });
   };
-  edge.node.read(
+  edge.reads.read(
     { bucket: address.bucket, key: address.key, sort, level, deadlineMs, hedge, readRepair, isInParts },
     (outcome) => {
       if (outcome.ok) edge.siblingWarnings.check(address.bucket, address.key, outcome.view);

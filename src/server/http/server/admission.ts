@@ -14,9 +14,12 @@ import { parseDurationMs } from "../../../util/text.js";
 import { changesBucket, hasKeysInBody } from "../address.js";
 import { Problem } from "../problem.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
+import type { ReadBudget } from "./read-budget.js";
 
 /** The kinds of requests for data. Batches, listings and ranges are of the kind `many`. */
 export type RequestKind = "write" | "read" | "many";
+
+type Paced = Pick<ReadBudget, "pacedRequests">;
 
 /** The interval of `beat`. */
 export const BEAT_MS = 20;
@@ -53,11 +56,19 @@ export class Admission {
   private pendingMs = 0;
   private finished = 0;
 
-  constructor(private readonly limits: Pick<Limits, "admissionWaitMs">) {}
+  constructor(
+    private readonly limits: Pick<Limits, "admissionWaitMs">,
+    private readonly readBudget: Paced = { pacedRequests: 0 },
+  ) {}
+
+  /** The budget of reads limits the work of the requests that it paces. If they counted here too, they would keep small requests out. */
+  private get working(): number {
+    return Math.max(0, this.accepted - this.readBudget.pacedRequests);
+  }
 
   /** Whether to accept one more request. If so, `leave` must follow when it is finished. */
   enter(work: RequestKind): boolean {
-    const isAdmitted = this.accepted < SHARE[work] * this.pendingMax;
+    const isAdmitted = this.working < SHARE[work] * this.pendingMax;
     if (isAdmitted) this.accepted++;
     return isAdmitted;
   }
@@ -79,7 +90,7 @@ export class Admission {
   beat(elapsedMs: number, busyShare: number): void {
     this.lengthMs += elapsedMs;
     this.busyMs += elapsedMs * busyShare;
-    this.pendingMs += elapsedMs * this.accepted;
+    this.pendingMs += elapsedMs * this.working;
     this.beats++;
     if (this.beats === BEATS_PER_WINDOW) this.endWindow();
   }
@@ -204,8 +215,9 @@ export class AdmissionControl {
   constructor(
     private readonly limits: Limits,
     private readonly meter: Meter,
+    readBudget: Paced,
   ) {
-    this.admission = new Admission(limits);
+    this.admission = new Admission(limits, readBudget);
     this.refusals = new Refusals(limits);
     this.timer = setInterval(() => this.beat(), BEAT_MS).unref();
   }

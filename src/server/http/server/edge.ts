@@ -20,8 +20,10 @@ import type { ReadinessReport } from "../reports/reports.js";
 import type { Mergers } from "../sibling-answers.js";
 import type { Access } from "./access.js";
 import { BucketMetrics, type Timed } from "./bucket-metrics.js";
+import { BudgetedReads, budgetedMergers } from "./budgeted-reads.js";
 import { FailureLog } from "./failure-log.js";
 import type { HttpResponse } from "./http-call.js";
+import { ReadBudget } from "./read-budget.js";
 import type { RequestSampler } from "./request-sampler.js";
 import { AnswerBatch, BackPressure } from "./responses.js";
 
@@ -93,6 +95,10 @@ export class Edge {
   /** The samplers that get the duration of each answered request. */
   readonly samplers = new Set<RequestSampler>();
   readonly backPressure: BackPressure;
+  readonly readBudget: ReadBudget;
+  /** The reads of `node`, within the budget. Routes read through this. */
+  readonly reads: BudgetedReads;
+  readonly mergers: Mergers;
   readonly answerBatch: AnswerBatch;
   readonly siblingWarnings: SiblingWarnings;
   readonly failures: FailureLog;
@@ -108,9 +114,12 @@ export class Edge {
     readonly meter: Meter,
     readonly log: Log,
     readonly wallMs: () => number,
-    readonly mergers: Mergers = NO_MERGERS,
+    mergers: Mergers = NO_MERGERS,
   ) {
     this.backPressure = new BackPressure(meter, limits);
+    this.readBudget = new ReadBudget(limits, meter, this.backPressure);
+    this.reads = new BudgetedReads(node, this.readBudget, limits);
+    this.mergers = budgetedMergers(mergers, this.readBudget);
     this.answerBatch = new AnswerBatch(this.backPressure);
     this.failures = new FailureLog(log);
     this.bucketMetrics = new BucketMetrics(config.buckets, meter);
@@ -154,7 +163,7 @@ export class Edge {
    * limit is reached, it returns a problem instead. It is called before a body is read and before any other work.
    */
   enter(bodyBytes: number, requests = 1): Problem | undefined {
-    if (this.requestsPending + requests > this.limits.requestsPendingMax) {
+    if (this.requestsPending - this.readBudget.waitingRequests + requests > this.limits.requestsPendingMax) {
       return overloaded(`${this.requestsPending} requests are under way (requestsPendingMax)`);
     }
     if (this.bodyBytesPending + bodyBytes > this.limits.bodyBytesPendingMax) {
@@ -187,6 +196,7 @@ export class Edge {
   gauge(): void {
     this.meter.gauge("murmur_requests_pending", this.requestsPending);
     this.meter.gauge("murmur_body_bytes_pending", this.bodyBytesPending);
+    this.meter.gauge("murmur_read_bytes_pending", this.readBudget.usedBytes);
     this.meter.gauge("murmur_rows", this.node.describe().rows);
     this.meter.gauge("murmur_rebuilding_partitions", this.node.describe().rebuilding);
     const { version, uptimeMs } = this.reports.cluster();

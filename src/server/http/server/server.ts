@@ -95,7 +95,7 @@ const CHECK_INTERVAL_MS = 2_000;
 export function createHttpServer(options: HttpServerOptions): HttpServer {
   const { config, limits, meter, log, nodeConfig: node } = options;
   const edge = edgeOf(options);
-  const admissionControl = new AdmissionControl(limits, meter);
+  const admissionControl = new AdmissionControl(limits, meter, edge.readBudget);
   const guard = new BrowserGuard(node, config.security, config.cluster);
   const pipelining = new Pipelining(edge);
   const survey = new Survey(edge, meter);

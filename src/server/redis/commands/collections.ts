@@ -4,7 +4,7 @@
 import type { Collection } from "../../../core/crdt/redis-value.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { integer, options, type Pairs, SYNTAX } from "../arguments.js";
-import { type Args, EDITS, type KeyCommand, onKey, READS, reading } from "../command.js";
+import { type Args, EDITS, type KeyCommand, onKey, type Plan, READS, reading } from "../command.js";
 import { Refusal, type Reply, unsupported } from "../reply.js";
 
 export function cardinalityOf(type: Collection): KeyCommand {
@@ -53,6 +53,7 @@ export function sample<Item>(all: Iterable<Item>, count: number): Item[] {
 
 /** The largest reply with repeated entries, which the size of the key does not bound. */
 const REPEATED_BYTES_MAX = 16 * 1024 * 1024;
+const FEW_REPEATS = 100;
 
 function sampleWithRepeats(entries: Pairs, count: number): Pairs {
   const drawn: Pairs = [];
@@ -71,7 +72,7 @@ function sampleWithRepeats(entries: Pairs, count: number): Pairs {
  * has their values too.
  */
 export function randomOf(type: Collection, option?: { name: string; reply: (entries: Pairs) => Reply }): KeyCommand {
-  return onKey(-2, READS, (args: Args) => {
+  const { arity, plan } = onKey(-2, READS, (args: Args) => {
     if (args.length === 0) return (draft) => sample(draft.entries(type).keys(), 1)[0] ?? null;
     const count = integer(args[0]);
     const hasOption = args.length === 2 && args[1].toUpperCase() === option?.name;
@@ -83,6 +84,12 @@ export function randomOf(type: Collection, option?: { name: string; reply: (entr
       return hasOption && option ? option.reply(drawn) : drawn.map(([name]) => name);
     };
   });
+  // Steps with `prepare` run in time slices. Otherwise all long replies of a pipeline would be made before one is sent.
+  const inSlices = ({ steps }: Plan): Plan => ({ steps: steps.map((step) => ({ ...step, prepare: async () => {} })) });
+  return {
+    arity,
+    plan: (args, name) => (Number(args[1]) < -FEW_REPEATS ? inSlices(plan(args, name)) : plan(args, name)),
+  };
 }
 
 /** Parses the count of a pop, or returns undefined if none was given. */

@@ -4,16 +4,19 @@
  * They go through the keys a page at a time, so other clients are served in between, and none of them is atomic. But
  * they cover every key that exists from their beginning to their end, or else they fail.
  */
+
 import { setTimeout as pause } from "node:timers/promises";
 import type { Level } from "../../../core/config/limits.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { ownersCount } from "../../http/query.js";
+import { Claim } from "../../http/server/read-budget.js";
 import { SYNTAX } from "../arguments.js";
 import { type Args, type Commands, REPLACES, type Step } from "../command.js";
 import { replicasAt } from "../levels.js";
 import { FailureRefusal } from "../node-requests.js";
 import { asRefusal, checkReplyBytes, OK, Refusal, type Reply, sizeOf } from "../reply.js";
+import { keepPart } from "../reply-room.js";
 import type { Session } from "../session.js";
 import { existing, literalStart } from "./scan.js";
 
@@ -73,11 +76,13 @@ async function* matching(session: Session, pattern: string): AsyncGenerator<read
 
 async function keys(session: Session, [pattern]: Args): Promise<Reply> {
   const pages: (readonly string[])[] = [];
+  const claim = new Claim(session.account);
   let bytes = 0;
   for await (const names of matching(session, pattern)) {
     bytes += sizeOf(names);
     checkReplyBytes(bytes);
     pages.push(names);
+    await keepPart(claim, names, session.node.edge.limits);
   }
   return pages.flat();
 }

@@ -107,7 +107,8 @@ async function inOrder(session: Session, tasks: readonly Task[]): Promise<Reply[
   let lane: Lane = "any";
   let finished: number = 0;
   for (const task of tasks) {
-    if (lane === "alone" || task.lane !== lane || replies.length - finished >= session.node.edge.batchItemsMax) {
+    const hasMany = replies.length - finished >= session.node.edge.batchItemsMax || session.node.queue.isFull;
+    if (lane === "alone" || task.lane !== lane || hasMany) {
       await Promise.all(replies.slice(finished));
       lane = task.lane;
       finished = replies.length;

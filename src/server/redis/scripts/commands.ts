@@ -74,18 +74,23 @@ function planOf(session: Session, invocation: Invocation, derived: readonly (rea
   const keys = [...new Set([...invocation.keys, ...derived.flat()])];
   const outbox = new Outbox(session);
   const use = invocation.mode === "write" ? DECIDES : READS_EXACTLY;
+  // A script in MULTI is paid for by its EXEC.
+  const account = session.transaction === undefined ? session.account : undefined;
   const drafts = new Map<string, Draft>();
   let reply: Reply = null;
   let failure: Refusal | undefined;
   const run = async (): Promise<void> => {
     // A script that was stopped is not tried again when the commands beside it are.
     if (failure !== undefined) throw failure;
-    reply = await session.node.scripts.run(invocation, drafts, outbox).catch((thrown: unknown) => {
-      if (!(thrown instanceof LackingKeys)) failure = asRefusal(thrown);
-      else if (derived.length < RUNS_MAX) failure = new NewPlan(planOf(session, invocation, [...derived, thrown.keys]));
-      else failure = undone("TRYAGAIN the script has used other undeclared keys in each run: pass them in KEYS");
-      throw failure;
-    });
+    reply = await session.node.scripts
+      .run(invocation, drafts, outbox, account ?? session.account)
+      .catch((thrown: unknown) => {
+        if (!(thrown instanceof LackingKeys)) failure = asRefusal(thrown);
+        else if (derived.length < RUNS_MAX)
+          failure = new NewPlan(planOf(session, invocation, [...derived, thrown.keys]));
+        else failure = undone("TRYAGAIN the script has used other undeclared keys in each run: pass them in KEYS");
+        throw failure;
+      });
   };
   const stepOf = (key: string): Step => {
     const isLast = key === keys.at(-1);
@@ -105,7 +110,7 @@ function planOf(session: Session, invocation: Invocation, derived: readonly (rea
 
 async function runWithoutKeys(session: Session, invocation: Invocation): Promise<Reply> {
   const outbox = new Outbox(session);
-  const reply = await session.node.scripts.run(invocation, new Map(), outbox);
+  const reply = await session.node.scripts.run(invocation, new Map(), outbox, session.account);
   outbox.publish();
   return reply;
 }

@@ -9,9 +9,12 @@
  *
  * The drafts are written only if the keys are still as they were read. Otherwise the script runs again on new drafts.
  */
+
 import type { Edge } from "../../http/server/edge.js";
+import type { Account } from "../../http/server/read-budget.js";
 import type { Draft } from "../draft.js";
 import { alreadyEncoded, Refusal, type Reply, UNSUPPORTED } from "../reply.js";
+import { withRoomForReply } from "../reply-room.js";
 import type { Invocation } from "./interpreter.js";
 import { fromSent, type ScriptRequest, type ScriptResult, toSent } from "./messages.js";
 import type { Outbox } from "./outbox.js";
@@ -37,11 +40,18 @@ export class Scripts {
   }
 
   /** Runs a script on the drafts of its keys. If it rejects, the drafts are unchanged. */
-  async run(invocation: Invocation, drafts: ReadonlyMap<string, Draft>, outbox: Outbox): Promise<Reply> {
+  async run(
+    invocation: Invocation,
+    drafts: ReadonlyMap<string, Draft>,
+    outbox: Outbox,
+    account: Account,
+  ): Promise<Reply> {
     const values = new Map(Array.from(drafts, ([key, { value, nowMs }]) => [key, { value: toSent(value), nowMs }]));
     const { valueBytesMax } = this.edge.limits;
     const request = { ...invocation, values, nowUs: this.nowUs(), receivers: outbox.receivers, valueBytesMax };
-    const { reply, changed, lacking } = await this.runWithReceivers(request, outbox);
+    const { reply, changed, lacking } = await withRoomForReply(account, this.edge.limits, () =>
+      this.runWithReceivers(request, outbox),
+    );
     if (lacking.length > 0) throw new LackingKeys(lacking);
     for (const [key, value] of changed) drafts.get(key)?.replace(fromSent(value));
     if (reply.startsWith("-ERR Error compiling")) this.cache.delete(invocation.sha);

@@ -1,0 +1,134 @@
+/**
+ * The replies of one connection, which leave in the order of their commands. They count as unread answers
+ * (`BackPressure`) from the moment when they are known.
+ *
+ * A long reply waits as bytes, outside the heap: as a text that was joined from many pieces it would take several times
+ * its length. The exception is a *shared* reply, whose large values other replies have too. It stays a text, which only
+ * points to them, until there is room for its copy.
+ */
+import type { Socket } from "node:net";
+import type { Edge } from "../http/server/edge.js";
+import type { Account, PipelinedClient } from "../http/server/read-budget.js";
+import type { Statistics } from "./statistics.js";
+
+/** The most commands of one connection whose replies have not been sent. Further commands wait in the socket. */
+const PENDING_REPLIES_MAX = 256;
+/**
+ * No command begins while the client has more than this to read. The limit is high, because some clients read nothing before
+ * they have sent their whole pipeline.
+ */
+const UNREAD_BYTES_MAX = 32 * 1024 * 1024;
+/** Commands that have begun may add more. Beyond this, and beyond `answerBytesPendingMax`, the connection is closed. */
+const BACKLOG_BYTES_MAX = 512 * 1024 * 1024;
+const SHORT_BYTES_MAX = 4096;
+
+export interface PendingReply {
+  readonly account: Account | undefined;
+  /** The encoded reply; undefined while its command is under way. */
+  data: string | Buffer | undefined;
+  /** The memory that it takes. For a shared reply that is less than its length. */
+  bytes: number;
+}
+
+export class ReplyQueue implements PipelinedClient {
+  waitingRequests = 0;
+  private readonly pending: PendingReply[] = [];
+  private bytes = 0;
+
+  constructor(
+    readonly socket: Socket,
+    private readonly edge: Pick<Edge, "backPressure" | "readBudget" | "limits">,
+    private readonly counts: Pick<Statistics, "outputBytes">,
+  ) {}
+
+  /** Lets `BackPressure` reach the socket as it does for an HTTP response, by `req.socket`. */
+  get req(): this {
+    return this;
+  }
+
+  get writableLength(): number {
+    return this.socket.destroyed ? 0 : this.socket.writableLength + this.bytes;
+  }
+
+  get isEmpty(): boolean {
+    return this.pending.length === 0;
+  }
+
+  /** Whether the reply of one more command may join. It would be of no use behind one that waits for memory. */
+  get hasRoom(): boolean {
+    return (
+      this.pending.length < PENDING_REPLIES_MAX && this.writableLength <= UNREAD_BYTES_MAX && this.waitingRequests === 0
+    );
+  }
+
+  /** Whether `send` has left a shared reply for later. */
+  get isHeldBack(): boolean {
+    return this.pending[0]?.data !== undefined;
+  }
+
+  isWaitingFor(account: Account): boolean {
+    return this.pending[0]?.account === account && this.socket.writableLength === 0;
+  }
+
+  add(text: string): void {
+    this.fill(this.reserve(undefined), text);
+  }
+
+  /** Takes the place for a reply that is not known yet. */
+  reserve(account: Account | undefined): PendingReply {
+    const reply: PendingReply = { account, data: undefined, bytes: 0 };
+    this.pending.push(reply);
+    return reply;
+  }
+
+  /** `ownBytes` is the reply's part of the values that it shares with others. */
+  fill(reply: PendingReply, text: string, ownBytes = text.length): void {
+    const { socket, edge } = this;
+    const isShort = text.length <= SHORT_BYTES_MAX;
+    const isShared = !isShort && 2 * ownBytes <= text.length;
+    reply.data = socket.destroyed ? "" : isShort || isShared ? text : Buffer.from(text, "latin1");
+    reply.bytes = isShared ? ownBytes : text.length;
+    this.bytes += reply.bytes;
+    const bytesMax = Math.max(BACKLOG_BYTES_MAX, edge.limits.answerBytesPendingMax);
+    if (!isShort && this.writableLength > bytesMax) edge.backPressure.cut(this);
+    else if (!isShort) edge.backPressure.add(this);
+  }
+
+  /** Writes the first replies, as far as they are known. Returns whether there was any. */
+  send(): boolean {
+    const { pending } = this;
+    let short = "";
+    let count = 0;
+    for (const { data, bytes } of pending) {
+      if (data === undefined || (bytes < data.length && !this.mayCopy())) break;
+      this.bytes -= bytes;
+      count++;
+      if (data.length <= SHORT_BYTES_MAX) short += data;
+      else {
+        this.write(short);
+        this.write(data);
+        short = "";
+      }
+    }
+    pending.splice(0, count);
+    this.write(short);
+    this.socket.uncork();
+    this.edge.backPressure.add(this);
+    return count > 0;
+  }
+
+  private mayCopy(): boolean {
+    const { socket, edge } = this;
+    return !socket.writable || (socket.writableLength <= UNREAD_BYTES_MAX && !edge.readBudget.isFullOfAnswers);
+  }
+
+  private write(data: string | Buffer): void {
+    const { socket } = this;
+    if (data.length === 0 || !socket.writable) return;
+    this.counts.outputBytes += data.length;
+    const isLong = data.length > SHORT_BYTES_MAX;
+    if (isLong && socket.writableCorked === 0) socket.cork();
+    // A socket would keep a text on the heap until the client has read it.
+    socket.write(isLong && typeof data === "string" ? Buffer.from(data, "latin1") : data, "latin1");
+  }
+}
