@@ -87,7 +87,7 @@ function admitted(edge: Edge, parsed: ParsedBatch | Problem): ParsedBatch | Prob
 
 function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: number): void {
   const startedMs = performance.now();
-  edge.node.batch(batch.request, (outcome) => {
+  edge.reads.batch(batch.request, (outcome) => {
     warnOfSiblings(edge, batch, outcome);
     if (batch.merge) mergeReads(edge, batch.request.reads, outcome.reads, (reads) => finish({ ...outcome, reads }));
     else finish(outcome);

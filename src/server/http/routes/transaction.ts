@@ -101,13 +101,13 @@ function run(edge: Edge, response: HttpResponse, transaction: ParsedTransaction,
     );
   };
   if (reads.length > 0) {
-    return edge.node.readTogether({ keys: reads, deadlineMs }, (outcome) => {
+    return edge.reads.readTogether({ keys: reads, deadlineMs }, (outcome) => {
       end(outcome.ok ? "ok" : outcome.failure.kind);
       if (outcome.ok) sendValues(edge, response, reads, outcome.views);
       else sendProblem(edge, response, problemOf(outcome.failure, []));
     });
   }
-  edge.node.transact(transaction, (outcome) => {
+  edge.reads.transact(transaction, (outcome) => {
     end(outcome.ok ? "ok" : outcome.failure.kind);
     if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
     const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
