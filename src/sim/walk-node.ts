@@ -5,7 +5,7 @@
 
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
 import { AgreedCells } from "../core/coordinator/agreed-cells.js";
-import { settle } from "../core/coordinator/agreement.js";
+import { AGREEMENT, settle } from "../core/coordinator/agreement.js";
 import { BackupHold } from "../core/coordinator/backup-hold.js";
 import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
 import { quorumOf } from "../core/coordinator/quorum.js";
@@ -137,10 +137,9 @@ export class WalkNode {
       stepOf: () => walk.ring.step,
       lostData: { covers: () => false },
       bucketRefusal: () => undefined,
+      agreement: AGREEMENT,
       backupHold: new BackupHold(clock),
       completing: new Set(),
-      clockSpreadMs: () => 0,
-      hasClockJumpedSince: () => false,
     } as unknown as CoordinatorParts;
     this.cells = new AgreedCells({ ...this.parts, random: walk.random });
     const joinParts = {

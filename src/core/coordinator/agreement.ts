@@ -13,7 +13,7 @@
 import { RequestTime } from "../../util/request-time.js";
 import { type Agreed, agreed, contextOf, NO_VERSION } from "../crdt/agreed.js";
 import { isDue } from "../crdt/agreed-expiry.js";
-import { highestTimeUs, lastStampOf } from "../crdt/causal-context.js";
+import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-context.js";
 import { hasWaitingChange, type Lock, type Slot } from "../crdt/slot.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
@@ -22,6 +22,7 @@ import type { Refused } from "../rpc/messages.js";
 import type { AgreedCells } from "./agreed-cells.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
 import {
+  type Agreement,
   type CoordinatorParts,
   DATA_LOST_DETAIL,
   type Failure,
@@ -43,11 +44,6 @@ import { type NoPlan, type Owner, type Plan, planFor, quorumOf } from "./quorum.
 import { QuorumRequest, type ReplicaCalls } from "./quorum-request.js";
 import { finish, SlotWaiter } from "./transaction-finish.js";
 
-/** Whether the changes of a bucket are agreed on. */
-export function isAgreed(parts: Pick<CoordinatorParts, "latticeOf">, bucket: string): boolean {
-  return parts.latticeOf(bucket).tag === agreed.tag;
-}
-
 /** Reads a cell as its proposer. That decides a state which is only accepted, and the expiry of a value that is due. */
 export function proposeRead(
   cells: AgreedCells,
@@ -66,8 +62,35 @@ export function settle(parts: CoordinatorParts, cells: AgreedCells, row: Uint8Ar
   });
 }
 
+/** Where the coordinator's reads and writes of agreed buckets enter. */
+export const AGREEMENT: Agreement = { beginsRead: beginsAgreedRead, write: writeAgreed };
+
+/**
+ * Begins a linearizable read. Returns false if the read is refused, or if its level needs less than a majority of all
+ * owners, so that it may see an older value.
+ */
+function beginsAgreedRead(
+  parts: CoordinatorParts,
+  request: ReadRequest,
+  done: (outcome: ReadOutcome) => void,
+): boolean {
+  if (refusalOf(parts, request, parts.refusal()) !== undefined) return false;
+  const place = locateAgreed(parts, request);
+  const plan = planFor(request.level, place.owners, hereOf(parts));
+  if (plan.required < quorumOf(place.owners.length)) return false;
+  const onRead = (outcome: ReadOutcome) => {
+    // A key that was deleted has a context, and is not lost.
+    const isUnknown = outcome.ok && isEmptyContext(outcome.view.context);
+    if (!isUnknown || !parts.lostData.covers(() => place.row)) return done(outcome);
+    const { replicas } = outcome;
+    done({ ok: false, failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas } });
+  };
+  readAgreed(parts, request, place, plan, onRead);
+  return true;
+}
+
 /** Where a cell lies. Owners that are not connected, or run an earlier release, count as down. */
-export function locateAgreed(parts: CoordinatorParts, address: Parameters<typeof locate>[1]): RowLocation {
+function locateAgreed(parts: CoordinatorParts, address: Parameters<typeof locate>[1]): RowLocation {
   return withAbleOwners(parts, locate(parts, address));
 }
 
@@ -77,7 +100,7 @@ interface AgreedReadRequest extends Omit<ReadRequest, "readRepair"> {
 }
 
 /** Makes a linearizable read. The plan must require at least a majority of all owners. */
-export function readAgreed(
+function readAgreed(
   parts: CoordinatorParts,
   request: AgreedReadRequest,
   place: RowLocation,

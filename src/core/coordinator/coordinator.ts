@@ -10,13 +10,14 @@ import { tokenOf } from "../../util/hash.js";
 import type { TokenBucket } from "../../util/token-bucket.js";
 import type { Hedge } from "../config/cluster.js";
 import type { Level, Limits } from "../config/limits.js";
+import { agreed } from "../crdt/agreed.js";
 import { type Context, lastStampOf } from "../crdt/causal-context.js";
 import type { View } from "../crdt/lattice.js";
 import { type ChangeId, type Op, withoutRemovals } from "../crdt/operation.js";
 import type { EditAnswer } from "../crdt/redis-value.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { CLIENT, type Stamp, stampAfter } from "../crdt/stamp.js";
-import type { Clock, Meter, NodeId } from "../ports.js";
+import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { LostData } from "../replica/lost-data.js";
@@ -26,7 +27,6 @@ import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { Call } from "../rpc/rpc.js";
 import type { Allowance } from "./allowance.js";
-import type { BackupHold } from "./backup-hold.js";
 import type { LostUpdates } from "./lost-updates.js";
 import type { Here, NoPlan, Owner, Plan } from "./quorum.js";
 import type { Attempt } from "./repeated-write.js";
@@ -41,6 +41,19 @@ interface Ring extends Owners {
   placementOf(bucket: string): number;
   /** Nodes that can keep hints for an owner that is down, the next on the ring first. */
   hintCandidates(placement: number, partition: number): Iterable<NodeId>;
+}
+
+/** Agreed buckets leave the paths of read.ts and write.ts here, for Paxos. */
+export interface Agreement {
+  /** Returns false if the read need not be linearizable, and takes the ordinary path. */
+  beginsRead(parts: CoordinatorParts, request: ReadRequest, done: (outcome: ReadOutcome) => void): boolean;
+  write(parts: CoordinatorParts, request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
+}
+
+/** What transactions wait for while a backup holds them; see core/coordinator/backup-hold.ts. */
+interface TransactionGate {
+  beforeAttempt(begin: (onEnd: () => void) => void): Cancel;
+  beforeStep(send: () => void): Cancel;
 }
 
 export interface CoordinatorParts {
@@ -60,7 +73,8 @@ export interface CoordinatorParts {
   /** The budget of memory for writes that may still become hints; see `PendingHintBytes` in hinted-handoff.ts. */
   readonly pendingHintBytes: { enter(bytes: number): boolean; leave(bytes: number): void };
   readonly lostUpdates: LostUpdates;
-  readonly backupHold: BackupHold;
+  readonly agreement: Agreement;
+  readonly backupHold: TransactionGate;
   /** The committed attempts of transactions whose locks this node is resolving; see transaction-finish.ts. */
   readonly completing: Set<string>;
   readonly ring: Ring;
@@ -137,6 +151,17 @@ export function locateRow(parts: CoordinatorParts, row: Uint8Array): RowLocation
   const [asked = [], other] = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
   return { row, owners: asked.map(ownerOf), otherLayoutOwners: other?.map(ownerOf) };
 }
+
+/** Whether the changes of a bucket are agreed on. */
+export function isAgreed(parts: Pick<CoordinatorParts, "latticeOf">, bucket: string): boolean {
+  return parts.latticeOf(bucket).tag === agreed.tag;
+}
+
+/**
+ * The most expiries that a range, a listing or an index query has decided at once. Each costs a write, and in between the
+ * request can answer with what it has before its time is over.
+ */
+export const EXPIRIES_AT_ONCE_MAX = 100;
 
 /** This node and its datacenter, for `planFor`. */
 export function hereOf({ self, ring }: CoordinatorParts): Here {

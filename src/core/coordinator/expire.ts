@@ -13,12 +13,6 @@ import type { NodeId } from "../ports.js";
 import { type JudgingContext, written } from "./agreed-rules.js";
 
 /**
- * The most expiries that a range, a listing or an index query has decided at once. Each costs a write, and in between the
- * request can answer with what it has before its time is over.
- */
-export const EXPIRIES_AT_ONCE_MAX = 100;
-
-/**
  * The tombstone of a value that is due, or else `state` ITSELF. A locked value waits, because the lock's transaction
  * relies on its version, and may have replaced it already.
  */

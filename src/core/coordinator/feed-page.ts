@@ -13,9 +13,15 @@ import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import type { JournalItem } from "../rpc/feed-messages.js";
 import type { RowAnswer } from "../rpc/messages.js";
-import { isAgreed } from "./agreement.js";
 import { batch } from "./batch.js";
-import { type CoordinatorParts, type Failure, locate, type ReadOutcome, type ReadRequest } from "./coordinator.js";
+import {
+  type CoordinatorParts,
+  type Failure,
+  isAgreed,
+  locate,
+  type ReadOutcome,
+  type ReadRequest,
+} from "./coordinator.js";
 import type { ChangesRequest } from "./feed-api.js";
 import type { Round } from "./feed-cursor.js";
 import { quorumOf } from "./quorum.js";

@@ -17,17 +17,17 @@ import type { IndexEntries, KeptIndex } from "../replica/index-entries.js";
 import type { LostData } from "../replica/lost-data.js";
 import { keyOfRow, positionAfter, sortOfRow } from "../replica/rows.js";
 import { boundsOf, type IndexQuery, jsonOfContent, matches, type TermBounds, termOf } from "../replica/terms.js";
-import { isAgreed } from "./agreement.js";
 import { batch } from "./batch.js";
 import {
+  EXPIRIES_AT_ONCE_MAX,
   type Failed,
   type Failure,
   failureBeforeSending,
+  isAgreed,
   type ReadOutcome,
   type ReadRequest,
   refusalOf,
 } from "./coordinator.js";
-import { EXPIRIES_AT_ONCE_MAX } from "./expire.js";
 import { type Candidate, type IndexScanParts, type JoinedEntries, scanIndex } from "./index-scan.js";
 
 export interface FindParts extends IndexScanParts {

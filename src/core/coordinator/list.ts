@@ -31,21 +31,21 @@ import {
   tokenOfRow,
 } from "../replica/rows.js";
 import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
-import { isAgreed } from "./agreement.js";
 import type { Allowance } from "./allowance.js";
 import { type BatchingParts, batch, withSharedMessages } from "./batch.js";
 import {
   type CoordinatorParts,
+  EXPIRIES_AT_ONCE_MAX,
   type Failed,
   type Failure,
   failureBeforeSending,
   hereOf,
+  isAgreed,
   locateRow,
   type ReadOutcome,
   type RestartOptions,
   refusalOf,
 } from "./coordinator.js";
-import { EXPIRIES_AT_ONCE_MAX } from "./expire.js";
 import { countedAnswers, planFor } from "./quorum.js";
 import { QuorumRequest } from "./quorum-request.js";
 

@@ -34,6 +34,7 @@ import type { Entry, Range, RangePage, RangeReply, Refused, Span } from "../rpc/
 import type { Allowance } from "./allowance.js";
 import {
   type CoordinatorParts,
+  EXPIRIES_AT_ONCE_MAX,
   type Failed,
   failureBeforeSending,
   hereOf,
@@ -44,7 +45,6 @@ import {
   type RestartOptions,
   refusalOf,
 } from "./coordinator.js";
-import { EXPIRIES_AT_ONCE_MAX } from "./expire.js";
 import { countedAnswers, type NoPlan, type Plan, planFor, quorumOf } from "./quorum.js";
 import { read } from "./read.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";

@@ -8,21 +8,20 @@
  */
 
 import { assert } from "../../util/assert.js";
-import { isEmptyContext } from "../crdt/causal-context.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import type { Entry, ReadReply, Refused, RowAnswer } from "../rpc/messages.js";
-import { isAgreed, locateAgreed, readAgreed } from "./agreement.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./coordinator.js";
 import {
   type CoordinatorParts,
   DATA_LOST_DETAIL,
   failureBeforeSending,
   hereOf,
+  isAgreed,
   locate,
   refusalOf,
 } from "./coordinator.js";
-import { type Plan, planFor, quorumOf } from "./quorum.js";
+import { type Plan, planFor } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 
 /** The merged state of a key, from the owners that answered. */
@@ -38,7 +37,7 @@ export function read(
   done: (outcome: ReadOutcome) => void,
   ownAnswer?: OwnAnswer,
 ): void {
-  if (isAgreed(parts, request.bucket) && beginsAgreedRead(parts, request, done)) return;
+  if (isAgreed(parts, request.bucket) && parts.agreement.beginsRead(parts, request, done)) return;
   const onFound = (found: StateOutcome) => {
     if (!found.ok) return done(found);
     const { state, replicas, repaired } = found;
@@ -54,30 +53,6 @@ export function read(
     done({ ok: true, view, replicas, repaired });
   };
   readState(parts, request, onFound, ownAnswer);
-}
-
-/**
- * Begins a linearizable read. Returns false if the read is refused, or if its level needs less than a majority of all
- * owners, so that it may see an older value.
- */
-function beginsAgreedRead(
-  parts: CoordinatorParts,
-  request: ReadRequest,
-  done: (outcome: ReadOutcome) => void,
-): boolean {
-  if (refusalOf(parts, request, parts.refusal()) !== undefined) return false;
-  const place = locateAgreed(parts, request);
-  const plan = planFor(request.level, place.owners, hereOf(parts));
-  if (plan.required < quorumOf(place.owners.length)) return false;
-  const onRead = (outcome: ReadOutcome) => {
-    // A key that was deleted has a context, and is not lost.
-    const isUnknown = outcome.ok && isEmptyContext(outcome.view.context);
-    if (!isUnknown || !parts.lostData.covers(() => place.row)) return done(outcome);
-    const { replicas } = outcome;
-    done({ ok: false, failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas } });
-  };
-  readAgreed(parts, request, place, plan, onRead);
-  return true;
 }
 
 /** Reads the merged state itself, for callers that change it. */

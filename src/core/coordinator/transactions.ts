@@ -10,7 +10,6 @@ import { EMPTY_CONTEXT } from "../crdt/causal-context.js";
 import type { NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
 import { holds } from "./agreed-rules.js";
-import { isAgreed } from "./agreement.js";
 import type { Allowance } from "./allowance.js";
 import {
   type CoordinatorParts,
@@ -18,6 +17,7 @@ import {
   type Failure,
   failureBeforeSending,
   hereOf,
+  isAgreed,
   locate,
   locateRow,
   refusalOf,

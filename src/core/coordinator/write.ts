@@ -19,13 +19,13 @@ import { type Context, contextUpTo, EMPTY_CONTEXT, highestTimeUs, lastStampOf } 
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import type { Entry, MergeReply, MergeResult, Refused, Updated } from "../rpc/messages.js";
-import { isAgreed, writeAgreed } from "./agreement.js";
 import {
   type CoordinatorParts,
   type Failure,
   type FailureKind,
   failureBeforeSending,
   hereOf,
+  isAgreed,
   locate,
   locateRow,
   type MergedState,
@@ -45,7 +45,7 @@ import { UpdatePath } from "./update.js";
 
 /** Writes one key; `done` is called exactly once. */
 export function write(parts: CoordinatorParts, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
-  if (isAgreed(parts, request.bucket)) return writeAgreed(parts, request, done);
+  if (isAgreed(parts, request.bucket)) return parts.agreement.write(parts, request, done);
   const refuse = (failure: Failure) => done({ ok: false, failure });
   const { level } = request;
   const refusal = refusalOf(parts, request, parts.stampRefusal());

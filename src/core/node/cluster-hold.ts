@@ -40,7 +40,8 @@ export class ClusterHold implements HoldApi {
   private readonly parts: ClusterHoldParts;
 
   constructor(turn: Turn, { coordinators, network }: NodeParts) {
-    const { limits, backupHold } = coordinators.single;
+    const { backupHold } = coordinators;
+    const { limits } = coordinators.single;
     const canHold = (node: NodeId) => network.peers.can(node, "transactions");
     this.parts = { ...coordinators.everyNode, turn, limits, backupHold, canHold };
   }

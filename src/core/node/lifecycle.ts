@@ -25,7 +25,7 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     incarnation,
     background.jobs,
     coordinators.agreedCells,
-    coordinators.single.backupHold,
+    coordinators.backupHold,
     coordinators.increments,
     background.flushes,
     background.hintDelivery,

@@ -11,7 +11,7 @@ import type { StateRecord } from "../cluster-log/records.js";
 import type { ClusterConfig } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import { AgreedCells } from "../coordinator/agreed-cells.js";
-import { proposeRead, settle } from "../coordinator/agreement.js";
+import { AGREEMENT, proposeRead, settle } from "../coordinator/agreement.js";
 import type { AskAllParts } from "../coordinator/ask-all.js";
 import { BackupHold } from "../coordinator/backup-hold.js";
 import { CircuitBreaker, withCircuitBreaker } from "../coordinator/circuit-breaker.js";
@@ -58,6 +58,7 @@ import { DerivedWrites } from "../replica/derived.js";
 import { EntryAges } from "../replica/entry-age.js";
 import { type HintListener, HintStore } from "../replica/hints.js";
 import { Incarnation } from "../replica/incarnation.js";
+import { firstScanOf } from "../replica/index-pages.js";
 import { Marks } from "../replica/marks.js";
 import { Merkle } from "../replica/merkle/tree.js";
 import { DiskQueue } from "../replica/read-ahead.js";
@@ -375,7 +376,7 @@ function openNetwork({ node, incarnation }: Pick<Opened, "node" | "incarnation">
   const { hybridClock, bootstrap, emptyDisk, lostData, horizon } = incarnation;
   const lag = new EventLoopLag(world.clock);
   const shedder = new LoadShedder(lag, limits, world.meter);
-  const diskQueue = new DiskQueue(world.storage, limits);
+  const diskQueue = new DiskQueue(world.storage, limits, firstScanOf);
   const rpc = new Rpc(self, turn, ring, {
     waitForDisk: (request, onDone) => diskQueue.wait(request, onDone),
     refusal: (request, remainingMs) => shedder.refusal(request, remainingMs),
@@ -542,7 +543,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
   /** What the layers around a call to a replica share: see `call` below, where the first layer is the outermost. */
   const around = { self, clock, meter, random, limits, ring, isAlive, later };
   const replicaView = replicaViewOf({ ...node, clock, peers, breaker, isAwaitedBy: (peer) => host.isAwaitedBy(peer) });
-  const ofTransactions = { backupHold: new BackupHold(clock), completing: new Set<string>() };
+  const ofTransactions = { agreement: AGREEMENT, backupHold: new BackupHold(clock), completing: new Set<string>() };
   const partsWith = (latencies: Latencies): CoordinatorParts => ({
     self,
     clock,
@@ -593,6 +594,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
     increments,
     lostUpdates,
     agreedCells,
+    backupHold: ofTransactions.backupHold,
     transactions: new Transactions(single, () => node.memberAbilities.lacking("transactions")),
     nodeOf,
   };

@@ -10,9 +10,8 @@
 import { jitter } from "../../util/seeded-random.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { Cancel } from "../ports.js";
-import { agreementKeysFrom } from "../repair/agreement-upkeep.js";
 import { partitionsWhere } from "../repair/sync-scope.js";
-import { ALL_AGREEMENTS } from "../replica/acceptor.js";
+import { ALL_AGREEMENTS, agreementKeysFrom } from "../replica/acceptor.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
 import { ownersIn } from "../ring/layout.js";

@@ -22,7 +22,7 @@
 
 import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
-import { type Acceptor, ALL_AGREEMENTS, rowOfAgreementKey } from "../replica/acceptor.js";
+import { type Acceptor, ALL_AGREEMENTS, agreementKeysFrom, rowOfAgreementKey } from "../replica/acceptor.js";
 import type { AcceptorStatus } from "../replica/acceptor-status.js";
 import { unlessUnusable } from "../replica/damage.js";
 import { skewMsMax } from "../replica/entry-age.js";
@@ -39,7 +39,6 @@ import {
 } from "../replica/rows.js";
 import type { AgreementRecord, AskRecords, RecordsReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
-import { agreementKeysFrom } from "./agreement-upkeep.js";
 import type { AntiEntropy } from "./anti-entropy.js";
 import type { SyncParts } from "./blocks.js";
 

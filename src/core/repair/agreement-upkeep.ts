@@ -7,9 +7,8 @@
 import { jitter } from "../../util/seeded-random.js";
 import { busy, done, idle, type Job, type Step } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
-import type { Read, Storage } from "../ports.js";
+import type { Read } from "../ports.js";
 import { type Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
-import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
 import { shareOfWalk } from "../replica/slice.js";
@@ -84,16 +83,4 @@ export class AgreementUpkeep implements Job {
   private about(pauseMs: number): number {
     return jitter(this.parts.random, pauseMs, SPREAD);
   }
-}
-
-/** The storage keys of the acceptor's records from a position on, or none if the disk cannot read them. */
-export function agreementKeysFrom(
-  storage: Pick<Storage, "scan">,
-  from: Uint8Array,
-  rowsMax: number,
-  bytesMax: number,
-  to: Uint8Array = ALL_AGREEMENTS.to,
-): Uint8Array[] {
-  // The scrub finds damage, and reports it.
-  return unlessDamaged(() => storage.scan(from, to, rowsMax, bytesMax).map(({ key }) => key), []);
 }

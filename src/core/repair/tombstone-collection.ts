@@ -20,7 +20,6 @@ import { readSlice, type SliceSize, shareOfWalk } from "../replica/slice.js";
 import { isAtRest, type Tombstones } from "../replica/tombstones.js";
 import type { Collectable, CollectTombstones, TombstoneVote } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
-import type { ExpirySweep } from "./expiry-sweep.js";
 
 /** Every owner of a row, and the incarnation of its store that voted. */
 type Voters = ReadonlyMap<NodeId, Actor>;
@@ -135,7 +134,7 @@ type TombstoneCollectionParts = Pick<
   /** Whether the feeds allow the collection of a row's tombstone now: see journal-upkeep.ts. */
   readonly mayCollect: (row: Uint8Array) => boolean;
   /** Is shown each row that this node leads: an agreed value that is due must become a tombstone first. */
-  readonly expirySweep: Pick<ExpirySweep, "consider">;
+  readonly expirySweep: { consider(row: Uint8Array, record: Uint8Array): void };
 };
 
 interface Candidate extends Collectable {

@@ -444,3 +444,15 @@ function stampOf(state: Agreed | undefined): Stamp {
 function later(a: Stamp, b: Stamp): Stamp {
   return compareStamps(a, b) >= 0 ? a : b;
 }
+
+/** The storage keys of the acceptor's records from a position on, or none if the disk cannot read them. */
+export function agreementKeysFrom(
+  storage: Pick<Storage, "scan">,
+  from: Uint8Array,
+  rowsMax: number,
+  bytesMax: number,
+  to: Uint8Array = ALL_AGREEMENTS.to,
+): Uint8Array[] {
+  // The scrub finds damage, and reports it.
+  return unlessDamaged(() => storage.scan(from, to, rowsMax, bytesMax).map(({ key }) => key), []);
+}

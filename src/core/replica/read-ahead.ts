@@ -6,9 +6,8 @@
 import type { Limits } from "../config/limits.js";
 import type { Cancel, Read, Storage } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
-import type { Refused, Request } from "../rpc/messages.js";
+import type { MessageOf, Refused, Request } from "../rpc/messages.js";
 import { agreementKeyOf } from "./acceptor.js";
-import { firstScanOf } from "./index-pages.js";
 import { ALL_ROWS, isRow } from "./rows.js";
 
 /** Calls `schedule`, which sets a timer for a turn of background work, as soon as that turn will find `read` cached. */
@@ -34,13 +33,15 @@ export class DiskQueue {
   constructor(
     private readonly storage: Storage,
     private readonly limits: Limits,
+    /** What the query of an index reads first. */
+    private readonly firstScanOf: (request: MessageOf<"find">, rowsMax: number) => Read,
   ) {}
 
   /** See `RpcHost.waitForDisk`. */
   wait(request: Request, onDone: (refusal?: Refused["reason"]) => void): boolean {
     const { storage, limits } = this;
     if (storage.isSlow?.() !== true) return false;
-    const reads = readsOf(request, limits);
+    const reads = request.kind === "find" ? [this.firstScanOf(request, limits.scanRowsMax)] : readsOf(request, limits);
     const bytes = bytesOf(request);
     const isFull =
       this.pendingReads >= limits.diskReadsPendingMax ||
@@ -93,8 +94,6 @@ function readsOf(request: Request, { scanRowsMax, scanBytesMax, rangeBytesMax }:
       const order = request.kind === "range" ? "ascending" : "descending";
       return request.spans.map(({ from, to }) => ({ from, to, rowsMax, bytesMax: rangeBytesMax, order }));
     }
-    case "find":
-      return [firstScanOf(request, scanRowsMax)];
     case "scan": {
       const rowsMax = shareOf(request.keysMax, request.positions.length);
       return request.positions.map((from) => ({ from, to: ALL_ROWS.to, rowsMax, bytesMax: scanBytesMax }));

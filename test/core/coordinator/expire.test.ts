@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReadOutcome } from "../../../src/core/coordinator/coordinator.js";
-import { EXPIRIES_AT_ONCE_MAX } from "../../../src/core/coordinator/expire.js";
+import { EXPIRIES_AT_ONCE_MAX } from "../../../src/core/coordinator/coordinator.js";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { type Context, highestTimeUs, lastStampOf } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
