@@ -31,6 +31,8 @@ const CORE_ROWS = [
   ["membership", "replica"],
   ["coordinator", "repair", "cluster-log", "pubsub"],
   ["rebalance"],
+  // The features stand above the Dynamo core, which can be read without them.
+  ["agreement", "feed", "indexes"],
   ["node"],
 ];
 /** The simulator runs these folders, so the world reaches them only through core/ports.ts. */

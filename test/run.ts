@@ -37,7 +37,17 @@ const FAILURE_LENGTH_MAX = 3000;
  * longest start first, so that no core is idle at the end.
  */
 const TOGETHER = [
-  ["core/coordinator", "core/repair", "core/rebalance", "core/replica", "sim"],
+  [
+    "core/coordinator",
+    "core/agreement",
+    "core/agreement/transactions",
+    "core/feed",
+    "core/indexes",
+    "core/repair",
+    "core/rebalance",
+    "core/replica",
+    "sim",
+  ],
   ["server/http", "server/redis", "server", "cluster/extremes", "client"],
   ["cli", "server/merge-function", "server/cluster-file", "testing"],
   ["server/storage", "server/system", "server/transport", "util", "cluster/torture", "sim/mutants"],
@@ -45,7 +55,7 @@ const TOGETHER = [
   ["core/crdt"],
 ];
 /** Long tests whose names begin so run first. They do the same each time, so a failure there is never a matter of luck. */
-const DETERMINISTIC = ["sim/", "core/crdt/", "core/agreement/", "core/coordinator/"];
+const DETERMINISTIC = ["sim/", "core/crdt/", "core/agreement/"];
 /** So many of the other long tests run at a time. */
 const PATIENT_AT_ONCE = 3;
 const SLOWEST_SHOWN = 10;

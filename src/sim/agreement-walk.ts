@@ -11,9 +11,9 @@
  * decided states, the earlier one's ids are the beginning of the other's.
  */
 
+import { AgreedRead, writeAgreed } from "../core/agreement/agreement.js";
 import { DEFAULT_HEDGE } from "../core/config/cluster.js";
 import type { Limits } from "../core/config/limits.js";
-import { AgreedRead, writeAgreed } from "../core/coordinator/agreement.js";
 import { hereOf, locate } from "../core/coordinator/coordinator.js";
 import { planFor, quorumOf } from "../core/coordinator/quorum.js";
 import { EMPTY_CONTEXT } from "../core/crdt/causal-context.js";

@@ -5,8 +5,8 @@
  */
 
 import type { Hedge } from "../core/config/cluster.js";
-import type { ChangesOutcome, ChangesPage } from "../core/coordinator/feed-api.js";
-import { cursorIn } from "../core/coordinator/feed-cursor.js";
+import type { ChangesOutcome, ChangesPage } from "../core/feed/feed-api.js";
+import { cursorIn } from "../core/feed/feed-cursor.js";
 import type { NodeId } from "../core/ports.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { between, happens, pick, type Random, shuffled } from "../util/seeded-random.js";

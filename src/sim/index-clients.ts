@@ -6,8 +6,8 @@
 import { altered, type FeatureChange, withDeclaredFeatures } from "../core/cluster-log/alter.js";
 import type { BucketConfig, Hedge } from "../core/config/cluster.js";
 import type { Level } from "../core/config/limits.js";
-import type { FindRequest, FoundItem } from "../core/coordinator/find.js";
 import { EMPTY_CONTEXT, joinContexts } from "../core/crdt/causal-context.js";
+import type { FindRequest, FoundItem } from "../core/indexes/find.js";
 import type { NodeId } from "../core/ports.js";
 import { firstTopology, type Topology } from "../core/ring/topology.js";
 import { textOf, utf8 } from "../util/bytes.js";

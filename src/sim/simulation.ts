@@ -7,8 +7,8 @@
  */
 
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
+import { ROWS_BEFORE_FEED } from "../core/feed/journals.js";
 import type { NodeId } from "../core/ports.js";
-import { ROWS_BEFORE_FEED } from "../core/replica/journals.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
 import { AGREED_BUCKET, addressOf, BUCKET, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";

@@ -3,11 +3,15 @@
  * and repeat a transaction under its name through other nodes while its first attempt may still be on its way.
  */
 
-import { writeAgreed } from "../core/coordinator/agreement.js";
+import { writeAgreed } from "../core/agreement/agreement.js";
+import { versionOf } from "../core/agreement/transactions/read-together.js";
+import type {
+  TransactionKey,
+  TransactionWrite,
+  TransactOutcome,
+} from "../core/agreement/transactions/transaction-api.js";
+import { Transactions } from "../core/agreement/transactions/transactions.js";
 import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
-import { versionOf } from "../core/coordinator/read-together.js";
-import type { TransactionKey, TransactionWrite, TransactOutcome } from "../core/coordinator/transaction-api.js";
-import { Transactions } from "../core/coordinator/transactions.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import { BODY_BYTES, ID_BYTES } from "../core/crdt/operation.js";
 import type { Stamp } from "../core/crdt/stamp.js";

@@ -3,16 +3,16 @@
  * stand-ins for all that is around them.
  */
 
+import { AgreedCells } from "../core/agreement/agreed-cells.js";
+import { AGREEMENT, settle } from "../core/agreement/agreement.js";
+import { AgreementJoin } from "../core/agreement/agreement-join.js";
+import { BackupHold } from "../core/agreement/transactions/backup-hold.js";
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
-import { AgreedCells } from "../core/coordinator/agreed-cells.js";
-import { AGREEMENT, settle } from "../core/coordinator/agreement.js";
-import { BackupHold } from "../core/coordinator/backup-hold.js";
 import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
 import { quorumOf } from "../core/coordinator/quorum.js";
 import { type AnyLattice, latticeNamed } from "../core/crdt/registry.js";
 import type { Stamp } from "../core/crdt/stamp.js";
 import type { Cancel, NodeId, World } from "../core/ports.js";
-import { AgreementJoin } from "../core/repair/agreement-join.js";
 import { Acceptor, ALL_AGREEMENTS } from "../core/replica/acceptor.js";
 import { AcceptorStatus } from "../core/replica/acceptor-status.js";
 import { encodeRecord, stateOfRecord } from "../core/replica/rows.js";

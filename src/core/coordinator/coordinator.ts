@@ -50,7 +50,7 @@ export interface Agreement {
   write(parts: CoordinatorParts, request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
 }
 
-/** What transactions wait for while a backup holds them; see core/coordinator/backup-hold.ts. */
+/** What transactions wait for while a backup holds them; see core/agreement/transactions/backup-hold.ts. */
 interface TransactionGate {
   beforeAttempt(begin: (onEnd: () => void) => void): Cancel;
   beforeStep(send: () => void): Cancel;

@@ -1,10 +1,10 @@
 /**
- * Takes and releases the hold of a backup (core/coordinator/backup-hold.ts) at all members, and answers their requests for it.
+ * Takes and releases the hold of a backup (core/agreement/transactions/backup-hold.ts) at all members, and answers their requests for it.
  */
 
+import { type BackupHold, DRAIN_MS_MAX } from "../agreement/transactions/backup-hold.js";
 import type { Limits } from "../config/limits.js";
 import { type AskAllParts, askAll, nodesWithRows } from "../coordinator/ask-all.js";
-import { type BackupHold, DRAIN_MS_MAX } from "../coordinator/backup-hold.js";
 import type { NodeId } from "../ports.js";
 import type { MessageOf } from "../rpc/messages.js";
 import type { Turn } from "../turn.js";

@@ -14,8 +14,8 @@
  */
 
 import { RequestTime } from "../../util/request-time.js";
+import type { AgreedCells } from "../agreement/agreed-cells.js";
 import type { Limits } from "../config/limits.js";
-import type { AgreedCells } from "../coordinator/agreed-cells.js";
 import type { Peers } from "../membership/peers.js";
 import type { NodeId, World } from "../ports.js";
 import type { Rpc } from "../rpc/rpc.js";

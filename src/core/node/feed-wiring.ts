@@ -2,11 +2,11 @@
  * The wiring of the feeds: this node's journals and their upkeep, and the coordinator of readers.
  */
 
-import { Feeds } from "../coordinator/feed.js";
+import { Feeds } from "../feed/feed.js";
+import { JournalAnswers } from "../feed/journal-answers.js";
+import { JournalUpkeep } from "../feed/journal-upkeep.js";
+import { Journals } from "../feed/journals.js";
 import type { NodeId } from "../ports.js";
-import { JournalUpkeep } from "../repair/journal-upkeep.js";
-import { JournalAnswers } from "../replica/journal-answers.js";
-import { Journals } from "../replica/journals.js";
 import type { NodeBase, NodeParts } from "./wiring.js";
 
 export interface FeedParts {

@@ -2,10 +2,10 @@
  * The wiring of secondary indexes: the entries that follow from each commit, their upkeep, and both sides of a query.
  */
 
-import type { FindParts } from "../coordinator/find.js";
-import { IndexUpkeep } from "../repair/index-upkeep.js";
-import { IndexEntries } from "../replica/index-entries.js";
-import { IndexPages } from "../replica/index-pages.js";
+import type { FindParts } from "../indexes/find.js";
+import { IndexEntries } from "../indexes/index-entries.js";
+import { IndexPages } from "../indexes/index-pages.js";
+import { IndexUpkeep } from "../indexes/index-upkeep.js";
 import type { NodeBase, NodeParts } from "./wiring.js";
 
 export interface IndexParts {

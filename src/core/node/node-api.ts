@@ -4,28 +4,28 @@
  * Every callback is called exactly once, perhaps before the call returns.
  */
 
-import type { Features } from "../config/bucket-features.js";
-import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
-import type { ClearRequest } from "../coordinator/clear.js";
-import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
-import type { ChangesOutcome, ChangesRequest } from "../coordinator/feed-api.js";
-import type { FindOutcome, FindRequest } from "../coordinator/find.js";
-import type { ListOutcome, ListRequest } from "../coordinator/list.js";
-import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
-import type { Attempt } from "../coordinator/repeated-write.js";
 import type {
   ReadTogetherOutcome,
   ReadTogetherRequest,
   TransactOutcome,
   TransactRequest,
-} from "../coordinator/transaction-api.js";
+} from "../agreement/transactions/transaction-api.js";
+import type { Features } from "../config/bucket-features.js";
+import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
+import type { ClearRequest } from "../coordinator/clear.js";
+import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
+import type { ListOutcome, ListRequest } from "../coordinator/list.js";
+import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
+import type { Attempt } from "../coordinator/repeated-write.js";
+import type { ChangesOutcome, ChangesRequest } from "../feed/feed-api.js";
+import type { FindOutcome, FindRequest } from "../indexes/find.js";
+import type { IndexStatus } from "../indexes/index-walk.js";
 import type { JobStatus } from "../jobs/job.js";
 import type { MemberChange } from "../membership/peers.js";
 import type { RedisPeersApi } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
 import type { PubSubApi } from "../pubsub/pubsub.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
-import type { IndexStatus } from "../repair/index-walk.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
 import type { HoldApi } from "./cluster-hold.js";

@@ -6,6 +6,12 @@
  */
 
 import { unreachable } from "../../util/assert.js";
+import type {
+  ReadTogetherOutcome,
+  ReadTogetherRequest,
+  TransactOutcome,
+  TransactRequest,
+} from "../agreement/transactions/transaction-api.js";
 import { withDeclaredFeatures } from "../cluster-log/alter.js";
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";
@@ -17,21 +23,16 @@ import { hedgeAfterMs } from "../config/hedge-policy.js";
 import { type BatchOutcome, type BatchRequest, batch } from "../coordinator/batch.js";
 import { type ClearRequest, clear } from "../coordinator/clear.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
-import type { ChangesOutcome, ChangesRequest } from "../coordinator/feed-api.js";
-import { type FindOutcome, type FindRequest, find } from "../coordinator/find.js";
 import { type HotKey, keyNameOf } from "../coordinator/hot-keys.js";
 import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js";
 import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
 import { type Attempt, clockForClient, wereClocksRight } from "../coordinator/repeated-write.js";
 import type { LatencyStatus } from "../coordinator/replica-latency.js";
-import type {
-  ReadTogetherOutcome,
-  ReadTogetherRequest,
-  TransactOutcome,
-  TransactRequest,
-} from "../coordinator/transaction-api.js";
 import { write } from "../coordinator/write.js";
+import type { ChangesOutcome, ChangesRequest } from "../feed/feed-api.js";
+import { type FindOutcome, type FindRequest, find } from "../indexes/find.js";
+import type { IndexStatus } from "../indexes/index-walk.js";
 import type { JobStatus } from "../jobs/job.js";
 import type { MemberStatus } from "../membership/member-table.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
@@ -39,7 +40,6 @@ import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId, World } from "../ports.js";
 import type { PubSubApi } from "../pubsub/pubsub.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
-import type { IndexStatus } from "../repair/index-walk.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
 import { treeFault } from "../replica/merkle/check.js";

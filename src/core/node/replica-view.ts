@@ -2,9 +2,9 @@
  * How coordinators see the other nodes: which of them are worth asking, and which messages they understand.
  */
 
+import { expiryRefusalFor } from "../agreement/expire.js";
 import type { CircuitBreaker } from "../coordinator/circuit-breaker.js";
 import type { CoordinatorParts } from "../coordinator/coordinator.js";
-import { expiryRefusalFor } from "../coordinator/expire.js";
 import type { MemberAbilities } from "../membership/member-abilities.js";
 import type { Peers } from "../membership/peers.js";
 import type { Clock, NodeId } from "../ports.js";

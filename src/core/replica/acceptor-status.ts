@@ -2,7 +2,7 @@
  * Whether this store takes part in agreements (acceptor.ts): it remembers every promise that it has made.
  *
  * That holds for one incarnation of the store. A new one that may have lost something is not admitted until
- * core/repair/agreement-join.ts has admitted it.
+ * core/agreement/agreement-join.ts has admitted it.
  */
 
 import { Reader, Writer } from "../../util/bytes.js";

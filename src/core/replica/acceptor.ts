@@ -1,6 +1,6 @@
 /**
  * Agreement at one replica: the acceptor of Paxos (Lamport 1998), in the form of CASPaxos (Rystsov 2018), which agrees on
- * the state of one register and has no log. core/coordinator/proposer.ts has the other side.
+ * the state of one register and has no log. core/agreement/proposer.ts has the other side.
  *
  * Two records belong to a cell:
  *
@@ -15,7 +15,7 @@
  * everything below the floor is worthless, and a deleted record cannot be a forgotten promise. To refuse more is always
  * safe.
  *
- * A store that may have forgotten a promise is not admitted: it takes no part until core/repair/agreement-join.ts has
+ * A store that may have forgotten a promise is not admitted: it takes no part until core/agreement/agreement-join.ts has
  * admitted it again.
  */
 

@@ -92,7 +92,7 @@ const agreedRequest = {
 };
 
 /**
- * A step of a transaction at one cell: see core/coordinator/transaction-change.ts. The version of its `propose` names the
+ * A step of a transaction at one cell: see core/agreement/transactions/transaction-change.ts. The version of its `propose` names the
  * attempt, and the id names the call. `beganMs` is when the call was first sent.
  */
 const step = variant("kind", {

@@ -1,5 +1,5 @@
 /**
- * The messages by which a coordinator reads the journals of a feed (core/coordinator/feed.ts). They are sent only in a
+ * The messages by which a coordinator reads the journals of a feed (core/feed/feed.ts). They are sent only in a
  * cluster that has a feed, where all nodes understand them.
  */
 import { rowAnswer } from "./codec-fields.js";

@@ -1,5 +1,5 @@
 /**
- * The messages by which a backup takes and releases the hold on transactions at each node (core/coordinator/backup-hold.ts).
+ * The messages by which a backup takes and releases the hold on transactions at each node (core/agreement/transactions/backup-hold.ts).
  */
 import { message } from "./declaration.js";
 import { list, oneOf, text } from "./fields.js";

@@ -1,6 +1,6 @@
 /**
- * The messages of queries by a secondary index (core/coordinator/find.ts). A *place* is a term followed by a row: see
- * core/replica/index-entries.ts.
+ * The messages of queries by a secondary index (core/indexes/find.ts). A *place* is a term followed by a row: see
+ * core/indexes/index-entries.ts.
  */
 import { message } from "./declaration.js";
 import { bool, bytes, bytesOrNone, list, optional, struct, type TypeOf, text, u32, u53, variant } from "./fields.js";

@@ -7,7 +7,7 @@
 import type { BucketConfig, Hedge, Replication } from "../../core/config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../../core/config/hedge-policy.js";
 import { LEVEL_NAMES, type Level, type Limits, READ_LEVEL_NAMES } from "../../core/config/limits.js";
-import { type IndexQuery, isFieldValue } from "../../core/replica/terms.js";
+import { type IndexQuery, isFieldValue } from "../../core/indexes/terms.js";
 import { utf8 } from "../../util/bytes.js";
 import { nearestName, parseDurationMs } from "../../util/text.js";
 import { decodedQueryText, keyMistake } from "./address.js";

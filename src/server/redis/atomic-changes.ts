@@ -9,7 +9,7 @@ import {
   TRANSACTION_KEYS_MAX,
   type TransactionCheck,
   type TransactionWrite,
-} from "../../core/coordinator/transaction-api.js";
+} from "../../core/agreement/transactions/transaction-api.js";
 import { NO_VERSION } from "../../core/crdt/agreed.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";

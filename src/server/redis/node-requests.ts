@@ -3,6 +3,13 @@
  * batches, which share their messages to other nodes. A failure is thrown as a refusal that Redis' clients understand.
  */
 
+import type {
+  ReadTogetherOutcome,
+  TransactionCheck,
+  TransactionKey,
+  TransactionWrite,
+  TransactOutcome,
+} from "../../core/agreement/transactions/transaction-api.js";
 import type { Level } from "../../core/config/limits.js";
 import type { Allowance } from "../../core/coordinator/allowance.js";
 import type { BatchOutcome, BatchRequest } from "../../core/coordinator/batch.js";
@@ -14,13 +21,6 @@ import type {
   WriteRequest,
 } from "../../core/coordinator/coordinator.js";
 import type { ListOutcome, ListPosition } from "../../core/coordinator/list.js";
-import type {
-  ReadTogetherOutcome,
-  TransactionCheck,
-  TransactionKey,
-  TransactionWrite,
-  TransactOutcome,
-} from "../../core/coordinator/transaction-api.js";
 import { entryNameOf } from "../../core/crdt/encoding.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { resultOf } from "../http/routes/read-key.js";

@@ -3,8 +3,8 @@
  */
 
 import type { Socket } from "node:net";
+import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
-import { TRANSACTION_KEYS_MAX } from "../../core/coordinator/transaction-api.js";
 import type { RequiredRole } from "../http/routes/route.js";
 import type { Edge } from "../http/server/edge.js";
 import { type Account, Claim } from "../http/server/read-budget.js";

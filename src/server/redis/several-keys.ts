@@ -1,7 +1,7 @@
 /**
  * Chooses how a command on several keys runs: atomically, step after step, or with all its keys side by side.
  */
-import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/coordinator/transaction-api.js";
+import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import { type AtomicChange, keysOf, mayWrite } from "./atomic-changes.js";
 import { type Call, joinReplies, type Plan } from "./command.js";
 import type { Target } from "./keyspace.js";

@@ -5,8 +5,8 @@
  * answer to it for a list of replies, and waits for these until its socket times out.
  */
 
+import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import { BEFORE_EXACT, EXACT_LINE } from "../../core/config/cluster.js";
-import { TRANSACTION_KEYS_MAX } from "../../core/coordinator/transaction-api.js";
 import { TOO_LARGE } from "./atomic-changes.js";
 import { type Call, DECIDES, type Plan, type Step } from "./command.js";
 import type { Target } from "./keyspace.js";

@@ -11,7 +11,7 @@ import type {
   TransactionWrite,
   TransactOutcome,
   TransactRequest,
-} from "../../core/coordinator/transaction-api.js";
+} from "../../core/agreement/transactions/transaction-api.js";
 import { highestTimeUs } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { BODY_BYTES, ID_BYTES } from "../../core/crdt/operation.js";

@@ -2,10 +2,10 @@
  * The reasons for which the cursor of a feed may expire. Each must have happened since the cursor's watermark. Kills, new
  * disks and changes of the layout alone are none.
  */
-import { type Cursor, placeOf } from "../../core/coordinator/feed-cursor.js";
+import { type Cursor, placeOf } from "../../core/feed/feed-cursor.js";
+import { ALL_JOURNALS, entryIn, feedOfKey } from "../../core/feed/journal.js";
 import type { NodeId } from "../../core/ports.js";
 import { skewMsMax } from "../../core/replica/entry-age.js";
-import { ALL_JOURNALS, entryIn, feedOfKey } from "../../core/replica/journal.js";
 import { isSoundRecord } from "../../core/replica/rows.js";
 import type { ClockHistory } from "../clock-history.js";
 import { SIM_ROWS_MAX } from "../invariants.js";

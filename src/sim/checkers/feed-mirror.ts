@@ -9,12 +9,12 @@
  * reader can see. For other types the second check concerns the keys that have not changed since.
  */
 
-import type { FeedChange } from "../../core/coordinator/feed-api.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
 import { ClearMark } from "../../core/crdt/clear-mark.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { AnyLattice } from "../../core/crdt/registry.js";
 import { compareStamps, type Stamp } from "../../core/crdt/stamp.js";
+import type { FeedChange } from "../../core/feed/feed-api.js";
 import { latticesOf } from "../../core/node/buckets.js";
 import { StorageDamage } from "../../core/ports.js";
 import { ownsAt } from "../../core/replica/readiness.js";

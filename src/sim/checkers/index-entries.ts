@@ -3,13 +3,13 @@
  */
 
 import { parseFields } from "../../core/config/index-definition.js";
+import { ALL_INDEXES, expiryOfEntry, keyAt } from "../../core/indexes/index-entries.js";
+import { jsonOfContent, termOf } from "../../core/indexes/terms.js";
 import { latticesOf } from "../../core/node/buckets.js";
 import type { NodeId, Row } from "../../core/ports.js";
 import { ALL_AGREEMENTS, rowOfAgreementKey } from "../../core/replica/acceptor.js";
 import { stateInRecord } from "../../core/replica/derived.js";
-import { ALL_INDEXES, expiryOfEntry, keyAt } from "../../core/replica/index-entries.js";
 import { ALL_ROWS, bucketOfRow, isSoundRecord } from "../../core/replica/rows.js";
-import { jsonOfContent, termOf } from "../../core/replica/terms.js";
 import type { SimCluster } from "../sim-cluster.js";
 
 const NO_LIMIT = Number.POSITIVE_INFINITY;

@@ -4,8 +4,8 @@
  * with an unknown outcome it has the former or the new values, and may change from one page to the next.
  */
 
-import type { FoundItem } from "../../core/coordinator/find.js";
 import type { Context } from "../../core/crdt/causal-context.js";
+import type { FoundItem } from "../../core/indexes/find.js";
 import { textOf } from "../../util/bytes.js";
 import type { Checks } from "./checks.js";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import { utf8 } from "../../../src/util/bytes.js";
-import { BUCKET, FeedCluster, put } from "./feed-cluster.js";
+import { BUCKET, FeedCluster, put } from "../feed/feed-cluster.js";
 
 const WRITE = { bucket: BUCKET, key: utf8("ada"), op: put("1"), context: EMPTY_CONTEXT, deadlineMs: 2000 };
 

@@ -1,12 +1,12 @@
 /** The rules of an acceptor, one by one. */
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
+import { AgreementJoin } from "../../../src/core/agreement/agreement-join.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
 import { NO_CHANGES } from "../../../src/core/crdt/known-changes.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
-import { AgreementJoin } from "../../../src/core/repair/agreement-join.js";
 import { Acceptor, ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
 import { encodeRecord, encodeRow } from "../../../src/core/replica/rows.js";
 import type { AgreementAnswer } from "../../../src/core/rpc/agreement-messages.js";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { type TestContext, test } from "node:test";
-import type { ChangesOutcome, ChangesRequest } from "../../../src/core/coordinator/feed-api.js";
+import type { ChangesOutcome, ChangesRequest } from "../../../src/core/feed/feed-api.js";
 import { boundText } from "../../../src/server/http/feed/change-json.js";
 import { hashOfToken, tokenLine } from "../../../src/server/http/tokens.js";
 import { utf8 } from "../../../src/util/bytes.js";

@@ -20,16 +20,16 @@ import type {
   WriteOutcome,
   WriteRequest,
 } from "../../../src/core/coordinator/coordinator.js";
-import type { ChangesOutcome, ChangesRequest } from "../../../src/core/coordinator/feed-api.js";
-import type { FindOutcome, FindRequest } from "../../../src/core/coordinator/find.js";
 import type { ListOutcome, ListRequest } from "../../../src/core/coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../../../src/core/coordinator/range.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
+import type { ChangesOutcome, ChangesRequest } from "../../../src/core/feed/feed-api.js";
+import type { FindOutcome, FindRequest } from "../../../src/core/indexes/find.js";
+import type { IndexStatus } from "../../../src/core/indexes/index-walk.js";
 import type { JobStatus } from "../../../src/core/jobs/job.js";
 import type { Condition, MemberListener, NodeApi, SharedTokens } from "../../../src/core/node/node-api.js";
 import type { Log } from "../../../src/core/ports.js";
-import type { IndexStatus } from "../../../src/core/repair/index-walk.js";
 import type { RepairOrder, RepairStatus } from "../../../src/core/repair/repair.js";
 import type { LossSummary } from "../../../src/core/replica/lost-data.js";
 import { fileSettingsOf } from "../../../src/server/cluster-file/file-settings.js";

@@ -5,25 +5,25 @@
 
 import type { Mutant } from "./mutant.js";
 
-const PROPOSAL = "core/coordinator/proposer.js";
-const JUDGE = "core/coordinator/agreed-change.js";
+const PROPOSAL = "core/agreement/proposer.js";
+const JUDGE = "core/agreement/agreed-change.js";
 const ACCEPTOR = "core/replica/acceptor.js";
-const COORDINATOR = "core/coordinator/agreement.js";
-const JOIN = "core/repair/agreement-join.js";
+const COORDINATOR = "core/agreement/agreement.js";
+const JOIN = "core/agreement/agreement-join.js";
 
 export const AGREEMENT_MUTANTS: readonly Mutant[] = [
   {
     name: "reads-do-not-settle",
     defect: "a read answers a state that may not be decided",
     walk: "agreement",
-    killedBy: ["core/coordinator/agreed-reads.test", "only one owner had accepted"],
+    killedBy: ["core/agreement/agreed-reads.test", "only one owner had accepted"],
     edits: [{ file: COORDINATOR, find: "if (isDecided)\n", replace: "if (true)\n" }],
   },
   {
     name: "too-few-decide",
     defect: "a state counts as decided though one owner less than a majority has accepted it",
     walk: "agreement",
-    killedBy: ["core/coordinator/agreed-reads.test", "only one owner had accepted"],
+    killedBy: ["core/agreement/agreed-reads.test", "only one owner had accepted"],
     edits: [{ file: PROPOSAL, find: "owners >= majority", replace: "owners >= majority - 1" }],
   },
   {
@@ -69,7 +69,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     name: "retry-says-refused",
     defect: "a second attempt says that the condition fails, though the first attempt may be made",
     walk: "agreement",
-    killedBy: ["core/coordinator/agreed-cells.test", "a second attempt that finds a later version"],
+    killedBy: ["core/agreement/agreed-cells.test", "a second attempt that finds a later version"],
     edits: [
       { file: PROPOSAL, find: "if (isDecided && !this.isSent)", replace: "if (isDecided)" },
       { file: JUDGE, find: 'isSent && request.id === undefined && isReplaced ? "unknown" : ', replace: "" },
@@ -113,7 +113,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     name: "new-disk-without-floor",
     defect: "an owner with a new disk takes part at once",
     walk: "agreement",
-    killedBy: ["core/coordinator/agreed.test", "takes part again after a minute"],
+    killedBy: ["core/agreement/agreed.test", "takes part again after a minute"],
     edits: [{ file: JOIN, find: "if (isFirstStore())", replace: "if (true)" }],
   },
   {
@@ -145,7 +145,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     name: "kept-promise-answers",
     defect: "a condition is refused from what the proposer remembers of the last change",
     walk: "agreement",
-    killedBy: ["core/coordinator/agreed-cells.test", "by the remembered state alone"],
+    killedBy: ["core/agreement/agreed-cells.test", "by the remembered state alone"],
     edits: [{ file: PROPOSAL, find: "this.readWithoutPromise(promised);", replace: "this.finish(answers);" }],
   },
   {

@@ -1,12 +1,12 @@
 /** Defects of the expiry of agreed values. Each names a directed test that fails with it. */
 import type { DirectedMutant } from "./mutant.js";
 
-const EXPIRE = "core/coordinator/expire.js";
-const CHANGE = "core/coordinator/agreed-change.js";
-const AGREEMENT = "core/coordinator/agreement.js";
+const EXPIRE = "core/agreement/expire.js";
+const CHANGE = "core/agreement/agreed-change.js";
+const AGREEMENT = "core/agreement/agreement.js";
 
-const CLUSTERS = "core/coordinator/expire.test";
-const TRANSACTIONS = "core/coordinator/expire-transactions.test";
+const CLUSTERS = "core/agreement/expire.test";
+const TRANSACTIONS = "core/agreement/expire-transactions.test";
 
 export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
   {
@@ -46,7 +46,7 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
     defect: "the index entries of agreed values expire without consensus",
     edits: [
       {
-        file: "core/replica/index-entries.js",
+        file: "core/indexes/index-entries.js",
         find: "? undefined : content.expiresAtMs",
         replace: "? content.expiresAtMs : content.expiresAtMs",
       },
@@ -110,7 +110,7 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "wrong-clock-judges-expiry",
     defect: "a proposer whose clock is off judges a value that expires",
-    edits: [{ file: "core/coordinator/proposer.js", find: "this.parts.entryAges.isClockOff", replace: "false" }],
+    edits: [{ file: "core/agreement/proposer.js", find: "this.parts.entryAges.isClockOff", replace: "false" }],
     killedBy: [CLUSTERS, "off by an hour"],
   },
   {

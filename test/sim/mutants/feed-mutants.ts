@@ -4,15 +4,15 @@
  */
 import type { DirectedMutant } from "./mutant.js";
 
-const ANSWERS = "core/replica/journal-answers.js";
-const CURSOR = "core/coordinator/feed-cursor.js";
-const JOURNALS = "core/replica/journals.js";
-const PAGE = "core/coordinator/feed-page.js";
-const UPKEEP = "core/repair/journal-upkeep.js";
+const ANSWERS = "core/feed/journal-answers.js";
+const CURSOR = "core/feed/feed-cursor.js";
+const JOURNALS = "core/feed/journals.js";
+const PAGE = "core/feed/feed-page.js";
+const UPKEEP = "core/feed/journal-upkeep.js";
 
-const FAULTS = "core/coordinator/feed-faults.test";
-const CLEARS = "core/coordinator/feed-clears.test";
-const PAGES = "core/coordinator/feed.test";
+const FAULTS = "core/feed/feed-faults.test";
+const CLEARS = "core/feed/feed-clears.test";
+const PAGES = "core/feed/feed.test";
 
 export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
@@ -49,7 +49,7 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
     defect: "a cursor has one time for all journals, and not a place in each",
     edits: [
       {
-        file: "core/coordinator/feed.js",
+        file: "core/feed/feed.js",
         find: "place: cursor && placeOf(cursor, node)",
         replace:
           "place: cursor && { ...placeOf(cursor, node), position: Math.max(...cursor.places.map((each) => each.position)) }",
@@ -151,19 +151,19 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "feed-takes-foreign-cursors",
     defect: "the cursor of another cluster is read from its mark on",
-    edits: [{ file: "core/coordinator/feed.js", find: "if (isForeign(cursor, round))", replace: "if (false)" }],
+    edits: [{ file: "core/feed/feed.js", find: "if (isForeign(cursor, round))", replace: "if (false)" }],
     killedBy: [FAULTS, "the cursor of another cluster"],
   },
   {
     name: "feed-ends-before-late-nodes",
     defect: "a reader has caught up although a node that is up was not read",
-    edits: [{ file: "core/coordinator/feed.js", find: "reason !== IS_DOWN", replace: "false" }],
+    edits: [{ file: "core/feed/feed.js", find: "reason !== IS_DOWN", replace: "false" }],
     killedBy: [FAULTS, "a node that is up is unread"],
   },
   {
     name: "feed-waits-for-stalled-nodes",
     defect: "every page waits for a node that does not answer",
-    edits: [{ file: "core/coordinator/feed.js", find: "cursor && this.stalled", replace: "undefined" }],
+    edits: [{ file: "core/feed/feed.js", find: "cursor && this.stalled", replace: "undefined" }],
     killedBy: [FAULTS, "a stalled node delays one page"],
   },
   {
@@ -181,7 +181,7 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "feed-without-survivors",
     defect: "a clear is not followed by the cells that survive it",
-    edits: [{ file: "core/coordinator/feed-survivors.js", find: "of outcome.cells)", replace: "of [])" }],
+    edits: [{ file: "core/feed/feed-survivors.js", find: "of outcome.cells)", replace: "of [])" }],
     killedBy: [CLEARS, "survivors follow a clear"],
   },
   {

@@ -1,14 +1,16 @@
 /** Each step that gets past the hold of a backup leaves half a transaction in a restored cluster. */
 import type { DirectedMutant } from "./mutant.js";
 
-const TESTS = "core/coordinator/backup-hold.test";
+const TESTS = "core/agreement/transactions/backup-hold.test";
 const UNHELD = 'step.kind === "lock" || step.kind === "verdict"';
 
 function passing(what: string, condition: string, words: string): DirectedMutant {
   return {
     name: `hold-passes-${what}`,
     defect: `${what} are sent during the hold of a backup`,
-    edits: [{ file: "core/coordinator/transaction-step.js", find: UNHELD, replace: `${UNHELD} || ${condition}` }],
+    edits: [
+      { file: "core/agreement/transactions/transaction-step.js", find: UNHELD, replace: `${UNHELD} || ${condition}` },
+    ],
     killedBy: [TESTS, words],
   };
 }

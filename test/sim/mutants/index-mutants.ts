@@ -2,14 +2,14 @@
 import type { Script } from "../../../src/sim/script/script.js";
 import type { DirectedMutant, Mutant } from "./mutant.js";
 
-const FIND = "core/coordinator/find.js";
-const SCAN = "core/coordinator/index-scan.js";
-const PAGES = "core/replica/index-pages.js";
-const ENTRIES = "core/replica/index-entries.js";
-const WALK = "core/repair/index-walk.js";
+const FIND = "core/indexes/find.js";
+const SCAN = "core/indexes/index-scan.js";
+const PAGES = "core/indexes/index-pages.js";
+const ENTRIES = "core/indexes/index-entries.js";
+const WALK = "core/indexes/index-walk.js";
 
-const QUERIES = "core/coordinator/find.test";
-const UPKEEP = "core/repair/index-upkeep.test";
+const QUERIES = "core/indexes/find.test";
+const UPKEEP = "core/indexes/index-upkeep.test";
 
 const withIndex = ({ shape }: Script) => shape.indexed !== undefined;
 
@@ -23,7 +23,7 @@ export const INDEX_MUTANTS: readonly Mutant[] = [
   {
     name: "query-asks-one-owner",
     defect: "a query takes the entries of one owner of each partition",
-    killedBy: ["core/coordinator/find.test", "a key that one replica has missed is found"],
+    killedBy: ["core/indexes/find.test", "a key that one replica has missed is found"],
     edits: [{ file: SCAN, find: "Math.max(0, needed - counted)", replace: "Math.max(0, 1 - counted)" }],
     needs: withIndex,
   },

@@ -8,7 +8,7 @@ import { SEGMENT_MUTANTS } from "./segment-mutants.js";
 
 const COPYING = "core/rebalance/copying.js";
 const LEADER = "core/cluster-log/next-command.js";
-const PROPOSER = "core/coordinator/proposer.js";
+const PROPOSER = "core/agreement/proposer.js";
 
 const PEERS = "core/membership/peers.js";
 const VOTERS = "core/cluster-log/voters.js";
@@ -118,7 +118,7 @@ export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
     name: "copies-are-a-majority",
     defect: "a state counts as decided because a majority has copied it",
     edits: [{ file: PROPOSER, find: "(isTheirs && owners >= majority)", replace: "owners >= majority" }],
-    killedBy: ["core/coordinator/agreed-cells.test", "copied"],
+    killedBy: ["core/agreement/agreed-cells.test", "copied"],
   },
   {
     name: "keeps-cancelled-copies",

@@ -6,7 +6,7 @@ import type { DirectedMutant } from "./mutant.js";
 
 const LOG = "core/cluster-log/cluster-log.js";
 const SKEW = "core/membership/clock-skew.js";
-const JOURNALS = "core/replica/journals.js";
+const JOURNALS = "core/feed/journals.js";
 const SIMULATION = "sim/simulation.js";
 
 const RARE_RUNS = "sim/rare-runs.long";
@@ -88,22 +88,22 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "journal-read-before-it-begins",
     defect: "a reader begins while writes without entries are on their way to the disk",
-    killedBy: ["core/coordinator/feed.test", "on its way to the disks"],
+    killedBy: ["core/feed/feed.test", "on its way to the disks"],
     edits: [{ file: JOURNALS, find: "journal.isBeginning = true;", replace: "" }],
   },
   {
     name: "rows-before-feed-in-silence",
     defect: "a new disk ends the cursors of a feed without a warning",
-    killedBy: ["core/coordinator/feed.test", "a new disk warns"],
+    killedBy: ["core/feed/feed.test", "a new disk warns"],
     edits: [{ file: JOURNALS, find: "log.warn(ROWS_BEFORE_FEED, { bucket })", replace: "" }],
   },
   {
     name: "acceptor-rejoins-tick-by-tick",
     defect: "an acceptor that rejoins pauses after each peer",
-    killedBy: ["core/repair/agreement-join.test", "without a pause between them"],
+    killedBy: ["core/agreement/agreement-join.test", "without a pause between them"],
     edits: [
       {
-        file: "core/repair/agreement-join.js",
+        file: "core/agreement/agreement-join.js",
         find: "this.onAsked();\n        this.stepNow();",
         replace: "this.onAsked();",
       },

@@ -2,12 +2,12 @@
 
 import type { DirectedMutant, Mutant } from "./mutant.js";
 
-const STEPS = "core/coordinator/transaction-change.js";
-const FINISH = "core/coordinator/transaction-finish.js";
-const COORDINATOR = "core/coordinator/transaction.js";
-const JUDGE = "core/coordinator/agreed-change.js";
-const RULES = "core/coordinator/agreed-rules.js";
-const SINGLE = "core/coordinator/agreement.js";
+const STEPS = "core/agreement/transactions/transaction-change.js";
+const FINISH = "core/agreement/transactions/transaction-finish.js";
+const COORDINATOR = "core/agreement/transactions/transaction.js";
+const JUDGE = "core/agreement/agreed-change.js";
+const RULES = "core/agreement/agreed-rules.js";
+const SINGLE = "core/agreement/agreement.js";
 
 /** The walk over transactions (src/sim/transaction-walk.ts) must kill these, unless they name a test. */
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
@@ -15,7 +15,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: "checks-are-not-locked",
     defect: "a key that is only checked gets no lock",
     walk: "transactions",
-    killedBy: ["core/coordinator/expire-transactions.test", "only when its lock is gone"],
+    killedBy: ["core/agreement/expire-transactions.test", "only when its lock is gone"],
     edits: [
       {
         file: STEPS,
@@ -76,7 +76,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: "one-round-of-reads",
     defect: "several keys are read only once",
     walk: "transactions",
-    edits: [{ file: "core/coordinator/read-together.js", find: "views.length <= 1", replace: "true" }],
+    edits: [{ file: "core/agreement/transactions/read-together.js", find: "views.length <= 1", replace: "true" }],
   },
   {
     name: "upkeep-ignores-slots",
@@ -104,7 +104,7 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "silence-means-abort",
     defect: "locks are dropped when the decision has no answer",
-    killedBy: ["core/coordinator/transaction-faults.test", "has accepted is completed"],
+    killedBy: ["core/agreement/transactions/transaction-faults.test", "has accepted is completed"],
     edits: [
       {
         file: COORDINATOR,
@@ -116,31 +116,31 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "writes-drop-records",
     defect: "a single write of the first key loses the record of a commit",
-    killedBy: ["core/coordinator/transaction-faults.test", "deletes keep the record"],
+    killedBy: ["core/agreement/transactions/transaction-faults.test", "deletes keep the record"],
     edits: [{ file: RULES, find: "...content,", replace: "...content, slot: undefined," }],
   },
   {
     name: "verdict-keeps-first-lock",
     defect: "a verdict leaves the lock that exempts its attempt from the bar",
-    killedBy: ["core/coordinator/transaction-change.test", "its own verdict"],
+    killedBy: ["core/agreement/transactions/transaction-change.test", "its own verdict"],
     edits: [{ file: STEPS, find: "...cell, slot, barredUs", replace: "...cell, barredUs" }],
   },
   {
     name: "barred-attempt-locks",
     defect: "a barred attempt gets the lock that exempts it from the bar",
-    killedBy: ["core/coordinator/transaction-change.test", "its own verdict"],
+    killedBy: ["core/agreement/transactions/transaction-change.test", "its own verdict"],
     edits: [{ file: STEPS, find: "equalBytes(request.row, step.first)", replace: "false" }],
   },
   {
     name: "refusal-is-not-noted",
     defect: "a call can commit after its client was told of a refusal",
-    killedBy: ["core/coordinator/transactions.test", "a late first attempt"],
+    killedBy: ["core/agreement/transactions/transactions.test", "a late first attempt"],
     edits: [{ file: STEPS, find: "!step.refuses", replace: "true" }],
   },
   {
     name: "no-age-limit",
     defect: "a call commits although its name may be forgotten",
-    killedBy: ["core/coordinator/transactions.test", "may be forgotten"],
+    killedBy: ["core/agreement/transactions/transactions.test", "may be forgotten"],
     edits: [{ file: STEPS, find: "nowMs > beganMs + TRANSACTION_AGE_MS_MAX", replace: "false" }],
   },
   {
@@ -152,21 +152,21 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "lost-means-aborted",
     defect: "a first key that is lost gives a verdict",
-    killedBy: ["core/coordinator/transaction-faults.test", "may be lost"],
+    killedBy: ["core/agreement/transactions/transaction-faults.test", "may be lost"],
     edits: [{ file: FINISH, find: "parts.lostData.covers(() => first)", replace: "false" }],
   },
   {
     name: "feeds-show-locks",
     defect: "a feed reports keys whose values have not changed",
-    killedBy: ["core/coordinator/transaction-faults.test", "a feed has"],
+    killedBy: ["core/agreement/transactions/transaction-faults.test", "a feed has"],
     edits: [
-      { file: "core/replica/journals.js", find: "!isOnlyTransactionStep(this.parts.storage, change)", replace: "true" },
+      { file: "core/feed/journals.js", find: "!isOnlyTransactionStep(this.parts.storage, change)", replace: "true" },
     ],
   },
   {
     name: "stops-with-locks",
     defect: "a node stops before its transactions have freed their keys",
-    killedBy: ["core/coordinator/transaction-faults.test", "stops in order"],
+    killedBy: ["core/agreement/transactions/transaction-faults.test", "stops in order"],
     edits: [{ file: "core/node/drain.js", find: "transactions.isIdle", replace: "true" }],
   },
 ];

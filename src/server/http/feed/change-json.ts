@@ -3,9 +3,9 @@
  */
 import { z } from "zod";
 import type { ReadOutcome } from "../../../core/coordinator/coordinator.js";
-import type { FeedChange } from "../../../core/coordinator/feed-api.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
+import type { FeedChange } from "../../../core/feed/feed-api.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
 import { contextText } from "../headers.js";
 import { count, flag, report, type TypeOf, text } from "../reports/fields.js";

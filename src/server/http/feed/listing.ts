@@ -9,10 +9,10 @@
  */
 
 import type { Failed, ReadOutcome } from "../../../core/coordinator/coordinator.js";
-import type { FeedChange } from "../../../core/coordinator/feed-api.js";
 import type { ListOutcome, ListPosition } from "../../../core/coordinator/list.js";
 import type { RangeOutcome } from "../../../core/coordinator/range.js";
 import { bytesOfView } from "../../../core/crdt/lattice.js";
+import type { FeedChange } from "../../../core/feed/feed-api.js";
 import { orderedToken } from "../../../core/replica/rows.js";
 import { equalBytes } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";

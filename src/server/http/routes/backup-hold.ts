@@ -1,5 +1,5 @@
 /**
- * The routes by which a backup holds transactions while it opens its snapshots: see core/coordinator/backup-hold.ts.
+ * The routes by which a backup holds transactions while it opens its snapshots: see core/agreement/transactions/backup-hold.ts.
  */
 import { createHash } from "node:crypto";
 import type { HoldOutcome } from "../../../core/node/cluster-hold.js";

@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Failed } from "../../../core/coordinator/coordinator.js";
-import type { ChangesOutcome, ChangesPage, ChangesRefusal } from "../../../core/coordinator/feed-api.js";
+import type { ChangesOutcome, ChangesPage, ChangesRefusal } from "../../../core/feed/feed-api.js";
 import { BUCKET_NAME_EXPECTED, changesBucket, isBucketName, splitTarget } from "../address.js";
 import { type ChangeJson, type ChangePageJson, changesJson } from "../feed/change-json.js";
 import { type Listing, ListingPage, listingCursor, listingIn } from "../feed/listing.js";

@@ -3,9 +3,9 @@
  */
 import { declaredFields, type Index } from "../../../core/config/bucket-features.js";
 import { indexRefusal, parseFields } from "../../../core/config/index-definition.js";
-import type { FoundItem } from "../../../core/coordinator/find.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
-import { queryFault } from "../../../core/replica/terms.js";
+import type { FoundItem } from "../../../core/indexes/find.js";
+import { queryFault } from "../../../core/indexes/terms.js";
 import { asBuffer, equalBytes, textOf, utf8 } from "../../../util/bytes.js";
 import { hash128 } from "../../../util/hash.js";
 import { nearestName } from "../../../util/text.js";

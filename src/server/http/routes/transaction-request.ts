@@ -11,7 +11,7 @@ import {
   type TransactionKey,
   type TransactionWrite,
   type TransactRequest,
-} from "../../../core/coordinator/transaction-api.js";
+} from "../../../core/agreement/transactions/transaction-api.js";
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ChangeId } from "../../../core/crdt/operation.js";
 import { bytesToMapKey } from "../../../util/bytes.js";

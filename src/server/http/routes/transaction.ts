@@ -6,8 +6,8 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
+import type { FailedItem, TransactionKey } from "../../../core/agreement/transactions/transaction-api.js";
 import type { Failure } from "../../../core/coordinator/coordinator.js";
-import type { FailedItem, TransactionKey } from "../../../core/coordinator/transaction-api.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { splitTarget, TRANSACTION_PATH } from "../address.js";

@@ -5,6 +5,7 @@
  * its first items ends early instead.
  */
 
+import type { ReadTogetherOutcome } from "../../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Allowance } from "../../../core/coordinator/allowance.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
@@ -14,9 +15,8 @@ import {
   type ReadOutcome,
   type ReadRequest,
 } from "../../../core/coordinator/coordinator.js";
-import type { ChangesOutcome } from "../../../core/coordinator/feed-api.js";
-import type { ReadTogetherOutcome } from "../../../core/coordinator/transaction-api.js";
 import { bytesOfView, type View } from "../../../core/crdt/lattice.js";
+import type { ChangesOutcome } from "../../../core/feed/feed-api.js";
 import type { NodeApi } from "../../../core/node/node-api.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import type { Mergers } from "../sibling-answers.js";

@@ -2,7 +2,7 @@
  * Unions, intersections and differences of sets and sorted sets. The keys are read whole, and combined at this node.
  */
 
-import { TRANSACTION_KEYS_MAX } from "../../../core/coordinator/transaction-api.js";
+import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
 import { byScore } from "../../../core/crdt/redis-ranking.js";
 import { scoreText } from "../../../core/crdt/redis-value.js";
 import { integer, parseDouble, SYNTAX } from "../arguments.js";

@@ -2,7 +2,7 @@
  * MULTI, EXEC and WATCH. The commands of a transaction are one change if they have one key, or only exact keys.
  */
 
-import { TRANSACTION_KEYS_MAX } from "../../../core/coordinator/transaction-api.js";
+import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
 import { keysOf, TOO_LARGE, type Watched } from "../atomic-changes.js";
 import { type Args, type Call, type Commands, joinReplies, type Lane, laneOf } from "../command.js";
 import type { Target } from "../keyspace.js";

@@ -1,0 +1,171 @@
+/**
+ * The changes of agreed cells that this node was asked to make, as one of their owners.
+ *
+ * Any node could propose a change at any time. But two proposers of one cell outbid one another, and both start again. So
+ * coordinators hand the changes of a cell to the same owner. Here they wait until those before them are decided, and are then
+ * decided together. That is no leader: when the owner is down, another one does the same.
+ */
+
+import { bytesToMapKey } from "../../util/bytes.js";
+import { TransientMap, TransientSet } from "../../util/transient-map.js";
+import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
+import type { QueuedRequest } from "./agreed-change.js";
+import { type PromisedBallot, type ProposalParts, Proposer } from "./proposer.js";
+
+/** The most requests that may wait, of all cells together. */
+const OPEN_MAX = 10_000;
+/** The most requests that one proposer decides together. */
+const BATCH_MAX = 1000;
+/** The most cells for which a promised next ballot is kept, and the most bytes of their states. */
+const PROMISED_MAX = 10_000;
+const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
+/** How long a promised ballot is kept. An older one will soon be below the floor of its owners. */
+const PROMISED_MS_MAX = 30_000;
+/** While so many proposers run, further ones look up the size of their cell. */
+const RUNNING_FEW = 8;
+const SMALL_BYTES_MAX = 16 * 1024;
+/**
+ * The most bytes of large cells that are being decided. A proposer fetches and copies its cell several times, even if it
+ * only locks a key that a transaction has read, or finds that a condition fails.
+ */
+const RUNNING_BYTES_MAX = 8 * 1024 * 1024;
+const STOPPING = "this node is stopping";
+
+export interface AgreedCellsParts extends ProposalParts, Pick<CoordinatorParts, "storedBytesOf"> {
+  /** Runs a step later in this turn; see turn.ts. */
+  readonly later: (step: () => void) => void;
+}
+
+export class AgreedCells {
+  /** For each row, the requests that wait while others of their cell are being decided. */
+  private readonly queues = new TransientMap<string, QueuedRequest[]>();
+  private readonly promised = new TransientMap<string, PromisedBallot & { readonly atMs: number }>();
+  private promisedBytes = 0;
+  /** How many requests have no answer yet, and the bytes of their values. */
+  private open = 0;
+  private openBytes = 0;
+  private readonly running = new TransientSet<Proposer>();
+  private runningBytes = 0;
+  /** The large cells that wait for others to be decided. No proposer waits for another cell, so their turn comes. */
+  private readonly large: { readonly name: string; readonly row: Uint8Array; readonly bytes: number }[] = [];
+  private isDraining = false;
+  private isStopped = false;
+
+  constructor(private readonly parts: AgreedCellsParts) {}
+
+  /** Makes a change once those before it are done. `reply` is called exactly once. */
+  propose(request: Omit<Propose, "kind">, reply: (reply: ProposeReply) => void): void {
+    if (this.isStopped) return reply(notMade("failed", STOPPING));
+    const { limits, clock } = this.parts;
+    if (this.open >= OPEN_MAX || this.openBytes > limits.pendingCommitBytesMax)
+      return reply(notMade("failed", "too many changes wait here"));
+    const name = bytesToMapKey(request.row);
+    const bytes = request.op?.kind === "put" ? request.op.value.length : 0;
+    this.open++;
+    this.openBytes += bytes;
+    const waiting = {
+      request,
+      reply: (answer: ProposeReply) => {
+        this.open--;
+        this.openBytes -= bytes;
+        reply(answer);
+      },
+      untilMs: clock.nowMs() + request.timeoutMs,
+      isSent: request.isRepeated,
+    };
+    const queue = this.queues.get(name);
+    if (queue !== undefined) queue.push(waiting);
+    else {
+      this.queues.set(name, [waiting]);
+      this.parts.later(() => this.next(name, request.row));
+    }
+  }
+
+  /**
+   * Begins no further changes. Those of a cell that is being decided are refused only after that, so that the next
+   * proposer does not compete with this one.
+   */
+  drain(): void {
+    this.isDraining = true;
+  }
+
+  get isIdle(): boolean {
+    return this.queues.size === 0;
+  }
+
+  /** Makes no changes any more, so that the store can be closed. */
+  stop(): void {
+    this.isStopped = true;
+    for (const proposer of this.running) proposer.stop();
+    this.queues.clear();
+  }
+
+  /** Goes on with a cell: at once if it is small, and otherwise when there is room for it. */
+  private next(name: string, row: Uint8Array): void {
+    const isBusy = this.running.size >= RUNNING_FEW || this.large.length > 0;
+    const bytes = isBusy && this.queues.get(name)?.length ? (this.parts.storedBytesOf?.(row) ?? 0) : 0;
+    if (bytes <= SMALL_BYTES_MAX) this.decide(name, row, 0);
+    else this.large.push({ name, row, bytes });
+    while (this.runningBytes < RUNNING_BYTES_MAX) {
+      const first = this.large.shift();
+      if (first === undefined) break;
+      this.decide(first.name, first.row, first.bytes);
+    }
+  }
+
+  /** Decides all waiting requests of a cell together. `bytes` count toward `RUNNING_BYTES_MAX` meanwhile. */
+  private decide(name: string, row: Uint8Array, bytes: number): void {
+    const nowMs = this.parts.clock.nowMs();
+    const queue = this.queues.get(name) ?? [];
+    if (this.isDraining) {
+      this.queues.delete(name);
+      for (const { reply } of queue) reply(notMade("failed", STOPPING));
+      return;
+    }
+    const inTime = queue.filter(({ untilMs }) => untilMs > nowMs);
+    const batch = inTime.splice(0, BATCH_MAX);
+    if (batch.length === 0) this.queues.delete(name);
+    else this.queues.set(name, inTime);
+    for (const { untilMs, reply } of queue) {
+      if (untilMs <= nowMs) reply(notMade("timeout", "earlier changes of this key took too long"));
+    }
+    if (batch.length === 0) return;
+    const proposer: Proposer = new Proposer(this.parts, row, batch, (promised) => {
+      this.running.delete(proposer);
+      this.runningBytes -= bytes;
+      if (promised !== undefined) this.keep(name, promised);
+      // The next batch begins later in the turn, so that many batches do not become a deep stack.
+      this.parts.later(() => this.next(name, row));
+    });
+    this.running.add(proposer);
+    this.runningBytes += bytes;
+    proposer.begin(this.takePromised(name));
+  }
+
+  private keep(name: string, { ballot, step, state }: PromisedBallot): void {
+    const { length } = state;
+    if (this.promised.size >= PROMISED_MAX || this.promisedBytes + length > PROMISED_BYTES_MAX) {
+      this.promised.clear();
+      this.promisedBytes = 0;
+    }
+    this.promisedBytes += length;
+    this.promised.set(name, { ballot, step, state, atMs: this.parts.clock.nowMs() });
+  }
+
+  /**
+   * Removes a cell's promised ballot and returns it. It is used at most once: under one ballot there must not be two
+   * states.
+   */
+  private takePromised(name: string): PromisedBallot | undefined {
+    const promised = this.promised.get(name);
+    this.promised.delete(name);
+    this.promisedBytes -= promised?.state.length ?? 0;
+    if (promised === undefined || this.parts.clock.nowMs() - promised.atMs > PROMISED_MS_MAX) return undefined;
+    return promised;
+  }
+}
+
+function notMade(status: "timeout" | "failed", detail: string): ProposeReply {
+  return { kind: "propose-reply", status, state: undefined, version: undefined, mayHaveApplied: false, detail };
+}

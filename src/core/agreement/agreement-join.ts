@@ -1,0 +1,332 @@
+/**
+ * How a store that may have forgotten promises takes part in agreements again (core/replica/acceptor.ts).
+ *
+ * It has lost its disk, or is an old copy of itself. The others still count on what it has promised and accepted. So
+ * before it answers again:
+ *
+ * 1. It chooses a time that is above every ballot that it may have seen in its former life, and waits until all clocks
+ *    have passed it.
+ * 2. It asks the other owners to take no ballots up to that time any more, and then to hand over their records. After
+ *    that it syncs all rows with them: a state may have moved from the record into the row meanwhile.
+ * 3. Once N-W+1 admitted acceptors among the other owners have done so, or all others, one of them knew each decided state, and
+ *    nothing older can be decided any more.
+ *
+ * An old copy has records of its own. Where N-W+1 admitted acceptors know every decided state, it deletes these, and asks again: they
+ * may have states that were deleted since, and whose tombstones are forgotten.
+ *
+ * A new node of a new cluster has forgotten nothing, and need not wait.
+ *
+ * The node is not ready meanwhile, so that its operator replaces no further disk. But a store that had all its rows before
+ * any bucket was agreed stays ready: the first such bucket must not take all nodes of a restored cluster out of service.
+ */
+
+import { NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { type Cancel, type NodeId, StorageDamage } from "../ports.js";
+import type { AntiEntropy } from "../repair/anti-entropy.js";
+import type { SyncParts } from "../repair/blocks.js";
+import { type Acceptor, ALL_AGREEMENTS, agreementKeysFrom, rowOfAgreementKey } from "../replica/acceptor.js";
+import type { AcceptorStatus } from "../replica/acceptor-status.js";
+import { unlessUnusable } from "../replica/damage.js";
+import { skewMsMax } from "../replica/entry-age.js";
+import { placementsOf } from "../replica/merkle/leaves.js";
+import { ownsAt } from "../replica/readiness.js";
+import {
+  isRow,
+  ownKey,
+  ownRecord,
+  partitionOfRow,
+  placementOfRow,
+  positionAfter,
+  readOwnRecord,
+} from "../replica/rows.js";
+import type { AgreementRecord, AskRecords, RecordsReply } from "../rpc/agreement-messages.js";
+import type { Refused } from "../rpc/messages.js";
+
+export interface JoinParts
+  extends Pick<
+    SyncParts,
+    "clock" | "limits" | "log" | "rpc" | "ring" | "storage" | "readiness" | "entryAges" | "isAlive" | "incarnationsWith"
+  > {
+  readonly acceptor: Acceptor;
+  readonly acceptorStatus: AcceptorStatus;
+  readonly antiEntropy: Pick<AntiEntropy, "run">;
+  readonly canAgree: (node: NodeId) => boolean;
+  /** Whether this store is the first one of its node, as far as the peers that are up remember. */
+  readonly isFirstStore: () => boolean;
+}
+
+const RETRY_MS = 1000;
+/**
+ * The time between two tries while the replica is rebuilding. It is short, so that a new cluster takes agreed writes
+ * soon after its start.
+ */
+const FIRST_MS = 50;
+const NOBODY = new Set<NodeId>();
+const OLDER_KEY = ownKey("older-than-agreed-buckets");
+const NO_INCARNATION = 0n;
+
+export class AgreementJoin {
+  /** The peers that were asked, the last one at the end. */
+  private readonly asked = new Set<NodeId>();
+  /** The incarnation for which the other fields hold. */
+  private incarnation: bigint | undefined;
+  /** A time above every ballot that the former store may have promised. */
+  private floorUs = 0;
+  private readonly synced = new Set<NodeId>();
+  private readonly ready = new Set<NodeId>();
+  /** There are records from before this incarnation. */
+  private hasOldRecords = false;
+  /** The incarnation that was there before any bucket was agreed. Stored, because a restart may bring the first one. */
+  private olderIncarnation: bigint;
+  private isAsking = false;
+  private isStopped = false;
+  private cancelTick: Cancel | undefined;
+
+  constructor(
+    private readonly parts: JoinParts,
+    private readonly others: readonly NodeId[],
+    private readonly actor: () => bigint,
+    /** Whether any bucket is agreed. If not, a store without all of its promises may stay so. */
+    private readonly isNeeded: () => boolean,
+  ) {
+    const record = readOwnRecord(parts.storage, OLDER_KEY);
+    this.olderIncarnation = record === undefined ? NO_INCARNATION : new Reader(record).u64();
+  }
+
+  /** What peers have told counts only for the step of the topology in which they did. */
+  startOver(): void {
+    this.synced.clear();
+    this.ready.clear();
+    // At once: a node that has just become an owner is asked to accept from now on.
+    this.stepNow();
+  }
+
+  /** Tries to get this acceptor admitted, now and whenever a new incarnation needs it. */
+  start(): void {
+    this.tick();
+  }
+
+  tick(): void {
+    const { clock, acceptorStatus, readiness } = this.parts;
+    if (!acceptorStatus.isAdmitted) this.step();
+    const isStarting = this.isPending && readiness.rebuilding > 0;
+    this.cancelTick = clock.after(isStarting ? FIRST_MS : RETRY_MS, () => this.tick());
+  }
+
+  /**
+   * Whether agreed buckets miss this owner. Until it takes part, no other disk should be lost: that might have the only
+   * copy of a state that this store had accepted.
+   */
+  get isPending(): boolean {
+    return this.isNeeded() && !this.parts.acceptorStatus.isAdmitted && this.ownsAny;
+  }
+
+  private get ownsAny(): boolean {
+    const { ring } = this.parts;
+    return placementsOf(ring).some((placement) => ring.ownedBy(ring.self, placement).length > 0);
+  }
+
+  /** Why the node is not ready as long as this store takes no part, for its operator. */
+  get waitsFor(): string | undefined {
+    if (!this.isPending || this.olderIncarnation === this.actor()) return undefined;
+    const { entryAges, isAlive } = this.parts;
+    const leftMs = this.floorUs / 1000 - entryAges.passedMs;
+    const down = this.others.filter((node) => !this.synced.has(node) && !isAlive(node)).sort();
+    const remedy = down.length === 0 || leftMs > 0 ? "it asks the other replicas" : `start ${down.join(", ")}`;
+    const delay = leftMs > 0 ? ` in ${Math.ceil(leftMs / 1000)} s` : "";
+    return `it does not know what it has promised in agreed buckets; ${remedy}${delay}`;
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    this.cancelTick?.();
+  }
+
+  /** Answers another owner that has lost its records: raises the floor, and sends one page of this store's records. */
+  onRequest(
+    from: NodeId,
+    { floorUs, from: position }: AskRecords,
+    reply: (reply: RecordsReply | Refused) => void,
+  ): void {
+    const { acceptor, entryAges, limits } = this.parts;
+    // Its clock or this one is wrong: the present ballots would be refused too.
+    if (floorUs > entryAges.nowUs() + limits.clockSkewMsMax * 1000)
+      return reply({ kind: "refused", reason: "not-ready" });
+    acceptor.raiseFloor(floorUs, (error) => {
+      const page = error === undefined ? this.recordsFor(from, position) : undefined;
+      if (page === undefined) reply({ kind: "refused", reason: "not-ready" });
+      else reply({ kind: "agreement-records-reply", ...page });
+    });
+  }
+
+  /** One page of the records whose rows `node` owns, or undefined if the disk cannot read them. */
+  private recordsFor(node: NodeId, position: Uint8Array): Omit<RecordsReply, "kind"> | undefined {
+    const { storage, limits, ring, acceptorStatus } = this.parts;
+    const from = position.length === 0 ? ALL_AGREEMENTS.from : position;
+    const records: AgreementRecord[] = [];
+    let { isAdmitted } = acceptorStatus;
+    try {
+      const rows = storage.scan(from, ALL_AGREEMENTS.to, limits.scanRowsMax, limits.syncBatchBytesMax);
+      for (const { key } of rows) {
+        const row = rowOfAgreementKey(key);
+        const record = isRow(row) && ownsAt(ring, row, node) ? this.recordOf(row) : undefined;
+        // A damaged record stays so. This node does not know all that it has promised, but it must not hold up the other.
+        if (record === "damaged") isAdmitted = false;
+        else if (record !== undefined) records.push(record);
+      }
+      const last = rows.at(-1);
+      return { isMember: isAdmitted, records, next: last === undefined ? undefined : positionAfter(last.key) };
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      return undefined;
+    }
+  }
+
+  private recordOf(row: Uint8Array): AgreementRecord | "damaged" | undefined {
+    return unlessUnusable(() => this.parts.acceptor.recordOf(row), "damaged");
+  }
+
+  /** Takes the next step without waiting for the next tick. */
+  private stepNow(): void {
+    if (!this.isStopped && this.cancelTick !== undefined && !this.parts.acceptorStatus.isAdmitted) this.step();
+  }
+
+  private step(): void {
+    const { readiness, acceptorStatus, entryAges, isFirstStore, limits, storage } = this.parts;
+    const actor = this.actor();
+    if (!this.isNeeded()) this.noteOlder(actor);
+    // An old copy of a store may learn only from its peers that there are agreed buckets.
+    else if (readiness.rebuilding > 0) this.noteOlder(NO_INCARNATION);
+    // The former store took no ballots further ahead than `clockSkewMsMax`, by a clock that was off by no more.
+    const aboveAllUs = entryAges.nowUs() + (limits.clockSkewMsMax + skewMsMax(limits)) * 1000;
+    if (this.incarnation !== actor || aboveAllUs < this.floorUs) {
+      this.incarnation = actor;
+      this.floorUs = aboveAllUs;
+      this.hasOldRecords = agreementKeysFrom(storage, ALL_AGREEMENTS.from, 1, 1).length > 0;
+      this.synced.clear();
+      this.ready.clear();
+    }
+    // Chosen by a wrong clock: anew when that is right.
+    if (entryAges.isClockOff) this.incarnation = undefined;
+    if (readiness.rebuilding > 0 || this.isAsking) return;
+    // A node that owns nothing may have lost its disk, and not know yet what it owns.
+    if (!this.ownsAny) return;
+    // A single node has promised nothing to anybody else.
+    if (this.others.length === 0) return acceptorStatus.admit();
+    if (isFirstStore()) return acceptorStatus.admit();
+    if (!this.isNeeded() || entryAges.isClockOff || entryAges.passedMs * 1000 < this.floorUs) return;
+    if (!this.isCovered()) this.askNext();
+    else if (this.hasOldRecords) this.deleteOldRecords(ALL_AGREEMENTS.from);
+    else this.finish();
+  }
+
+  private noteOlder(incarnation: bigint): void {
+    if (incarnation === this.olderIncarnation) return;
+    this.olderIncarnation = incarnation;
+    this.parts.storage.commit([ownRecord(OLDER_KEY, new Writer(8).u64(incarnation).finish())], () => {});
+  }
+
+  /**
+   * Deletes the records of earlier incarnations from a position on, page by page. Then all others are asked again,
+   * because what they have told is deleted too.
+   */
+  private deleteOldRecords(from: Uint8Array): void {
+    const { storage, limits } = this.parts;
+    const keys = agreementKeysFrom(storage, from, limits.scanRowsMax, limits.scanBytesMax);
+    const last = keys.at(-1);
+    if (last === undefined) {
+      this.hasOldRecords = false;
+      this.synced.clear();
+      this.ready.clear();
+      return this.onProgress();
+    }
+    this.isAsking = true;
+    const known = keys.filter((key) => this.isKnownToAcceptors(rowOfAgreementKey(key)));
+    const deletes = known.map((key) => ({ key, value: undefined }));
+    storage.commit(deletes, (error) => {
+      if (error !== undefined || this.isStopped) this.onAsked();
+      else this.deleteOldRecords(positionAfter(last));
+    });
+  }
+
+  /** Whether enough admitted acceptors were asked to know each decided state of a row. */
+  private isKnownToAcceptors(row: Uint8Array): boolean {
+    const { ring, readiness } = this.parts;
+    if (!isRow(row) || !ownsAt(ring, row)) return true;
+    const placement = placementOfRow(row);
+    const partition = partitionOfRow(row, ring.partitions);
+    const isSole = ring.readOwnersOf(placement, partition).every((owner) => owner === ring.self);
+    return !isSole && readiness.isCovered(placement, partition, { synced: NOBODY, ready: this.ready });
+  }
+
+  private finish(): void {
+    const { acceptor, log, acceptorStatus } = this.parts;
+    // What this store may have promised lies below the floor too. The two commits become durable in this order.
+    acceptor.raiseFloor(this.floorUs, () => {});
+    log.info("this node takes part in the consensus of agreed buckets again");
+    acceptorStatus.admit();
+  }
+
+  private isCovered(): boolean {
+    const { synced, ready } = this;
+    const { ring, readiness } = this.parts;
+    for (let placement = 0; placement < ring.placements; placement++) {
+      const partitions = ring.ownedBy(ring.self, placement);
+      if (!partitions.every((partition) => readiness.isCovered(placement, partition, { synced, ready }))) return false;
+    }
+    return true;
+  }
+
+  private askNext(): void {
+    const { isAlive, canAgree } = this.parts;
+    const inTurn = [...this.others.filter((other) => !this.asked.has(other)), ...this.asked];
+    const node = inTurn.find((other) => !this.synced.has(other) && isAlive(other) && canAgree(other));
+    if (node === undefined) return;
+    this.asked.delete(node);
+    this.asked.add(node);
+    const { step } = this.parts.ring;
+    const incarnations = this.parts.incarnationsWith(node);
+    const { floorUs } = this;
+    this.isAsking = true;
+    this.ask(node, NO_BYTES, true, (isAdmitted) => {
+      if (isAdmitted === undefined) return this.onAsked();
+      this.parts.antiEntropy.run({ peer: node, isCheck: false, bucket: undefined, isWhole: true }, (end) => {
+        const isSame = incarnations === this.parts.incarnationsWith(node) && floorUs === this.floorUs;
+        if (end !== "complete" || !isSame || step !== this.parts.ring.step) return this.onAsked();
+        this.synced.add(node);
+        if (isAdmitted) this.ready.add(node);
+        this.onProgress();
+      });
+    });
+  }
+
+  private onAsked(): void {
+    this.isAsking = false;
+  }
+
+  /** Only a try that has failed waits for the next tick. Otherwise each peer would add a second to the node's outage. */
+  private onProgress(): void {
+    this.onAsked();
+    this.stepNow();
+  }
+
+  /** Takes over the records of one peer, page by page. `onDone` gets undefined if that failed. */
+  private ask(
+    node: NodeId,
+    from: Uint8Array,
+    wasAdmitted: boolean,
+    onDone: (isAdmitted: boolean | undefined) => void,
+  ): void {
+    const { rpc, limits, acceptor } = this.parts;
+    const request = { kind: "agreement-records", floorUs: this.floorUs, from } as const;
+    rpc.call(node, request, limits.syncDeadlineMs, (reply) => {
+      if (reply?.kind !== "agreement-records-reply") return onDone(undefined);
+      const isAdmitted = wasAdmitted && reply.isMember;
+      acceptor.takeOver(reply.records, (error) => {
+        if (error !== undefined) onDone(undefined);
+        else if (reply.next === undefined) onDone(isAdmitted);
+        else this.ask(node, reply.next, isAdmitted, onDone);
+      });
+    });
+  }
+}

@@ -1,0 +1,36 @@
+/**
+ * The expiry of agreed values. Pure.
+ *
+ * Clocks differ and jump, so no reader may hide a value by its own clock: the next reader could find it again. An expiry
+ * is an agreed delete instead, which the proposer makes by its clock before it judges any request. Whoever else finds a
+ * value due only asks the proposer: a read at QUORUM, or the sweep (core/agreement/expiry-sweep.ts).
+ */
+
+import type { Agreed } from "../crdt/agreed.js";
+import { isDue } from "../crdt/agreed-expiry.js";
+import type { Stamp } from "../crdt/stamp.js";
+import type { NodeId } from "../ports.js";
+import { type JudgingContext, written } from "./agreed-rules.js";
+
+/**
+ * The tombstone of a value that is due, or else `state` ITSELF. A locked value waits, because the lock's transaction
+ * relies on its version, and may have replaced it already.
+ */
+export function expireIfDue(state: Agreed | undefined, { nowMs, ballot }: JudgingContext): Agreed | undefined {
+  if (state === undefined || state.slot?.kind === "lock" || !isDue(state, nowMs)) return state;
+  return { ...written(state, { kind: "delete" }, versionAfter(state.version), 0), stamp: ballot };
+}
+
+/**
+ * The version of an expiry. It has the lowest possible time, so that it overtakes no change that is on its way. It has no
+ * node's actor, or that node's next change could have the same version, and would count as made.
+ */
+function versionAfter({ timeUs }: Stamp): Stamp {
+  return { timeUs: timeUs + 1, actor: 0n };
+}
+
+/** Why no agreed value may get a `ttl` yet, if so. The members in `lacking` could not read it, or would drop it. */
+export function expiryRefusalFor(lacking: readonly NodeId[]): string | undefined {
+  if (lacking.length === 0) return undefined;
+  return `values of agreed buckets can have a ttl only when all members know how: update or start ${lacking.join(", ")}`;
+}

@@ -1,0 +1,158 @@
+/**
+ * How a coordinator hands a request for an agreed cell to one of its owners, where the changes of the cell queue
+ * (agreed-cells.ts).
+ */
+
+import type { CoordinatorParts, Failure, FailureKind, ReadRequest, RowLocation } from "../coordinator/coordinator.js";
+import { type Owner, quorumOf } from "../coordinator/quorum.js";
+import { ReplicaCalls } from "../coordinator/quorum-request.js";
+import { type Agreed, agreed } from "../crdt/agreed.js";
+import type { Stamp } from "../crdt/stamp.js";
+import type { NodeId } from "../ports.js";
+import type { AgreedRequest, Propose, ProposeReply } from "../rpc/agreement-messages.js";
+import type { Refused } from "../rpc/messages.js";
+
+/** The location, in which owners that are not connected, or run an earlier release, count as down. */
+export function withAbleOwners(parts: CoordinatorParts, { row, owners, otherLayoutOwners }: RowLocation): RowLocation {
+  const ifAble = (owner: Owner) => (!owner.alive || parts.canAgree(owner.node) ? owner : { ...owner, alive: false });
+  return { row, owners: owners.map(ifAble), otherLayoutOwners: otherLayoutOwners?.map(ifAble) };
+}
+
+export const READING: AgreedRequest = {
+  op: undefined,
+  condition: { kind: "always" },
+  upTo: undefined,
+  fence: undefined,
+  id: undefined,
+};
+
+interface ProposalInput {
+  readonly wanted: AgreedRequest & Pick<Propose, "step">;
+  readonly version: Stamp;
+  readonly level: ReadRequest["level"];
+  readonly deadlineMs: number;
+}
+
+export type ProposalEnd =
+  | { readonly failure: Failure }
+  | (Omit<ProposeReply, "state"> & { readonly state: Agreed | undefined });
+
+/**
+ * Forwards a change to one owner, which proposes it. If that owner refuses or goes down, the next one gets it. Both may
+ * then be working on it: the version tells each whether the other has made the change.
+ */
+export class ForwardedProposal {
+  private readonly calls: ReplicaCalls;
+  private readonly candidates: NodeId[];
+  /** The owners that were asked and may still be working on the change. */
+  private readonly undecided = new Set<NodeId>();
+  private isRepeated = false;
+  private mayHaveApplied = false;
+  private detail = "";
+
+  constructor(
+    private readonly parts: CoordinatorParts,
+    private readonly place: RowLocation,
+    private readonly order: ProposalInput,
+    private readonly done: (end: ProposalEnd, calls: ReplicaCalls) => void,
+  ) {
+    this.candidates = place.owners.filter(({ alive }) => alive).map(({ node }) => node);
+    this.calls = new ReplicaCalls(parts, order.deadlineMs, () => this.fail("timeout"));
+  }
+
+  begin(): void {
+    this.askNext();
+  }
+
+  private askNext(): void {
+    const node = this.candidates.shift();
+    if (node === undefined) {
+      if (this.undecided.size === 0) this.fail("unavailable");
+      return;
+    }
+    // The owner has gone down since this request began. Asking it in vain would leave the outcome open.
+    if (!this.parts.isAlive(node)) return this.askNext();
+    const { wanted, version } = this.order;
+    const { remainingMs } = this.calls;
+    const isRepeated = this.isRepeated && wanted.op !== undefined;
+    this.undecided.add(node);
+    const propose: Propose = {
+      kind: "propose",
+      row: this.place.row,
+      version,
+      isRepeated,
+      timeoutMs: remainingMs,
+      ...wanted,
+    };
+    this.calls.ask(node, "first", propose, (reply) => this.onReply(node, reply));
+    this.watch(node);
+  }
+
+  /**
+   * Asks the next owner when this one goes down. While it is up it may have a long queue, and a second proposer would make
+   * that worse.
+   */
+  private watch(node: NodeId): void {
+    this.calls.after(this.parts.limits.mintRepeatAfterMs, () => {
+      if (!this.undecided.has(node)) return;
+      if (this.parts.isAlive(node) || this.parts.isDraining?.(node)) return this.watch(node);
+      this.isRepeated = true;
+      this.askNext();
+    });
+  }
+
+  private onReply(node: NodeId, reply: ProposeReply | Refused | undefined): void {
+    // No reply: the deadline ends the request.
+    if (reply === undefined || this.calls.isFinished) return;
+    if (reply.kind !== "refused" && reply.status === "timeout") {
+      this.mayHaveApplied ||= reply.mayHaveApplied;
+      this.undecided.delete(node);
+      this.detail = reply.detail;
+      return this.fail("timeout");
+    }
+    if (reply.kind === "refused" || reply.status === "failed") {
+      const hasTried = reply.kind !== "refused" && reply.mayHaveApplied;
+      this.mayHaveApplied ||= hasTried;
+      this.isRepeated ||= hasTried;
+      this.detail = reply.kind === "refused" ? `${node} refused (${reply.reason})` : reply.detail;
+      this.calls.setState(node, "failed");
+      this.undecided.delete(node);
+      return this.askNext();
+    }
+    // The sender of a step reckons with a copy of it that is made later.
+    const isStep = this.order.wanted.step !== undefined;
+    const isSure = isStep || reply.status === "done" || (!this.isRepeated && this.undecided.size === 1);
+    if (reply.status === "unknown" || !isSure) {
+      this.mayHaveApplied = true;
+      return this.fail("timeout", UNKNOWN);
+    }
+    this.calls.finish();
+    this.done({ ...reply, state: stateIn(reply) }, this.calls);
+  }
+
+  private fail(kind: FailureKind, detail?: string): void {
+    const { owners } = this.place;
+    const required = quorumOf(owners.length);
+    const alive = owners.filter((owner) => owner.alive).length;
+    const isOpen = this.undecided.size > 0 || this.mayHaveApplied;
+    const waited = `no majority of the replicas reached consensus in ${Math.round(this.order.deadlineMs)} ms`;
+    const failure = {
+      kind: isOpen ? ("timeout" as const) : kind,
+      detail: detail ?? (this.detail === "" ? waited : `no majority of the replicas reached consensus: ${this.detail}`),
+      level: this.order.level,
+      required,
+      received: 0,
+      alive,
+      mayHaveApplied: isOpen,
+    };
+    this.calls.finish();
+    this.done({ failure: { ...failure, replicas: this.calls.report() } }, this.calls);
+  }
+}
+
+const UNKNOWN =
+  "a replica went down with this change, which may have been made and replaced since; send an Idempotency-Key to be sure";
+
+function stateIn({ state }: ProposeReply): Agreed | undefined {
+  return state === undefined ? undefined : agreed.decode(state);
+}

@@ -1,0 +1,136 @@
+/**
+ * The hold that keeps half transactions out of backups.
+ *
+ * Each store has its snapshot at another moment, and a restored cell has the state with the highest ballot in any of them.
+ * That state includes all that was decided before the first snapshot. It may include anything that was sent before the last
+ * one, even if only a minority had accepted it.
+ *
+ * Three steps of a transaction rely on what is decided at another key:
+ *
+ *   decide    on the locks
+ *   resolve   on the decision, or on the bar if it drops the lock
+ *   clear     on all locks being resolved
+ *
+ * During the hold no node sends one of these. So each such step in a backup was sent before the first snapshot, and the
+ * backup has what it relies on. Steps that are still on their way therefore do no harm. It would not be enough to hold
+ * decisions and clearings: one that a minority has accepted can be completed or barred between two snapshots.
+ *
+ * Safety needs no clock. A node counts the steps that it sends, and the backup compares the counts before and after.
+ */
+import type { Cancel, Clock, NodeId } from "../../ports.js";
+
+/** How long running attempts get to end. The keys that they still have locked then stay so during the hold. */
+export const DRAIN_MS_MAX = 1000;
+
+/** One run of `murmur backup`. */
+export interface Holder {
+  readonly name: string;
+  /** The hold also lasts until some holder has reported a snapshot of each of these nodes. */
+  readonly awaited: readonly NodeId[];
+}
+
+export class BackupHold {
+  private phase: "free" | "draining" | "held" = "free";
+  private steps = 0;
+  private attempts = 0;
+  private readonly holders = new Set<string>();
+  private readonly awaited = new Set<NodeId>();
+  private readonly opened = new Set<NodeId>();
+  private readonly waiting = new Set<() => void>();
+  private readonly onHeld: (() => void)[] = [];
+  private readonly timers: Cancel[] = [];
+
+  constructor(private readonly clock: Pick<Clock, "after">) {}
+
+  /** The number of steps that this process has let pass. */
+  get stepsSent(): number {
+    return this.steps;
+  }
+
+  /** Whether new attempts have to wait. */
+  get isTaken(): boolean {
+    return this.phase !== "free";
+  }
+
+  /** The nodes whose snapshots the present hold waits for, or the last one has waited for in vain. */
+  get missing(): NodeId[] {
+    return [...this.awaited].filter((node) => !this.opened.has(node));
+  }
+
+  /**
+   * Calls `begin` when an attempt may lock its keys, which is at once without a hold. The attempt calls `onEnd` once, when
+   * it sends no more steps. This only keeps keys free for single reads and writes during the hold.
+   */
+  beforeAttempt(begin: (onEnd: () => void) => void): Cancel {
+    return this.runOrWait(this.isTaken, () => {
+      this.attempts++;
+      begin(() => {
+        this.attempts--;
+        if (this.attempts === 0) this.endDraining();
+      });
+    });
+  }
+
+  /** Calls `send` when a step that decides, resolves or clears may leave, which is at once without a hold. */
+  beforeStep(send: () => void): Cancel {
+    return this.runOrWait(this.phase === "held", () => {
+      this.steps++;
+      send();
+    });
+  }
+
+  /** Like `beforeStep`, for a step that cannot wait here. Returns whether it may go on. */
+  tryStep(): boolean {
+    if (this.phase === "held") return false;
+    this.steps++;
+    return true;
+  }
+
+  /** Begins the hold for at most `forMs`, or joins it without making it longer. `onHeld` comes when steps have stopped. */
+  take({ name, awaited }: Holder, forMs: number, onHeld: () => void): void {
+    if (this.phase === "free") {
+      this.phase = "draining";
+      this.awaited.clear();
+      this.opened.clear();
+      this.timers.push(this.clock.after(DRAIN_MS_MAX, () => this.endDraining()));
+      this.timers.push(this.clock.after(forMs, () => this.end()));
+    }
+    this.holders.add(name);
+    for (const node of awaited) this.awaited.add(node);
+    if (this.phase === "held") return onHeld();
+    this.onHeld.push(onHeld);
+    if (this.attempts === 0) this.endDraining();
+  }
+
+  /** Notes that a holder has opened the snapshots of these nodes, and ends the hold unless it waits for others. */
+  release(name: string, opened: readonly NodeId[]): void {
+    if (!this.holders.delete(name)) return;
+    for (const node of opened) this.opened.add(node);
+    if (this.holders.size === 0 && this.missing.length === 0) this.end();
+  }
+
+  /** Cancels the timers, because this node stops. */
+  stop(): void {
+    for (const cancel of this.timers.splice(0)) cancel();
+  }
+
+  private runOrWait(mustWait: boolean, run: () => void): Cancel {
+    if (mustWait) this.waiting.add(run);
+    else run();
+    return () => void this.waiting.delete(run);
+  }
+
+  private endDraining(): void {
+    if (this.phase !== "draining") return;
+    this.phase = "held";
+    for (const onHeld of this.onHeld.splice(0)) onHeld();
+  }
+
+  private end(): void {
+    this.endDraining();
+    this.stop();
+    this.phase = "free";
+    this.holders.clear();
+    for (const run of [...this.waiting]) if (this.waiting.delete(run)) run();
+  }
+}

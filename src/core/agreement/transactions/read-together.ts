@@ -1,0 +1,129 @@
+/**
+ * Reads several agreed keys as they were at one moment.
+ *
+ * All keys are read in rounds. Each read is linearizable and versions only rise, so if two rounds find the same versions,
+ * the keys had them all between the two. Nothing is written unless the keys keep changing: then they are locked for the
+ * next rounds. The locks only keep writers away, and the result does not rely on them.
+ */
+
+import { each } from "../../../util/each.js";
+import type { RequestTime } from "../../../util/request-time.js";
+import { DEFAULT_HEDGE } from "../../config/cluster.js";
+import type { Allowance } from "../../coordinator/allowance.js";
+import type { ReadOutcome } from "../../coordinator/coordinator.js";
+import { read } from "../../coordinator/read.js";
+import { NO_VERSION } from "../../crdt/agreed.js";
+import { lastStampOf } from "../../crdt/causal-context.js";
+import type { View } from "../../crdt/lattice.js";
+import { compareStamps, type Stamp } from "../../crdt/stamp.js";
+import type { Step } from "../../rpc/agreement-messages.js";
+import type { Item } from "./transaction.js";
+import type { ReadTogetherOutcome } from "./transaction-api.js";
+import {
+  type Attempt,
+  awaitOlder,
+  beginAttempt,
+  blockerIn,
+  CONTENDED,
+  dropLocks,
+  inTurn,
+  PATIENCE_MS,
+  type SlotEnd,
+  sendWhenFree,
+  type TransactionParts,
+} from "./transaction-attempt.js";
+
+export type LocatedKey = Pick<Item, "address" | "row">;
+type Done = (outcome: ReadTogetherOutcome) => void;
+
+/** After so many rounds the keys are locked, or locked anew. */
+const ROUNDS_MAX = 3;
+
+export class ReadTogether {
+  /** The version of the first attempt to lock the keys. */
+  private since: Stamp | undefined;
+  private patienceMs = PATIENCE_MS;
+
+  constructor(
+    private readonly parts: TransactionParts,
+    private readonly keys: readonly LocatedKey[],
+    private readonly time: RequestTime,
+    private readonly allowance?: Allowance,
+  ) {}
+
+  /** `done` is called exactly once. */
+  begin(done: Done): void {
+    this.readRounds(ROUNDS_MAX, undefined, (outcome) =>
+      outcome === undefined
+        ? inTurn(this.parts, this.keys, this.time, (end) => this.readLocked(end), done)
+        : done(outcome),
+    );
+  }
+
+  /** The outcome is undefined if no two rounds agree. */
+  private readRounds(
+    rounds: number,
+    before: readonly Stamp[] | undefined,
+    done: (outcome?: ReadTogetherOutcome) => void,
+  ): void {
+    // Only the versions of the round before are kept.
+    this.allowance?.drop();
+    const options = {
+      allowance: this.allowance,
+      level: "QUORUM",
+      hedge: DEFAULT_HEDGE,
+      readRepair: true,
+      deadlineMs: this.time.remainingMs,
+    } as const;
+    each<LocatedKey, ReadOutcome>(
+      this.keys,
+      ({ address: { bucket, key, sort } }, onRead) => read(this.parts, { bucket, key, sort, ...options }, onRead),
+      (outcomes) => {
+        const failed = outcomes.find((outcome) => !outcome.ok);
+        if (failed !== undefined) return done(failed);
+        const views = outcomes.flatMap((outcome) => (outcome.ok ? outcome.view : []));
+        if (views.length <= 1 || haveSameVersions(views, before)) done({ ok: true, views });
+        else if (this.time.remainingMs <= 1) done(CONTENDED);
+        else if (rounds > 1) this.readRounds(rounds - 1, views.map(versionOf), done);
+        else done();
+      },
+    );
+  }
+
+  private readLocked(done: Done): void {
+    const { parts, time } = this;
+    const onLocks = (attempt: Attempt, locks: readonly SlotEnd[]) => {
+      const end = (outcome?: ReadTogetherOutcome) => {
+        dropLocks(parts, attempt, locks);
+        if (outcome !== undefined) done(outcome);
+        else
+          awaitOlder(parts, locks, time, (failure) => (failure ? done({ ok: false, failure }) : this.readLocked(done)));
+      };
+      if (locks.some(blockerIn)) return end();
+      // If these rounds fail too, they may need longer than writers wait.
+      this.patienceMs += PATIENCE_MS;
+      this.readRounds(ROUNDS_MAX, undefined, end);
+    };
+    beginAttempt(parts, 0, time, (attempt) => this.lock(attempt, (locks) => onLocks(attempt, locks)), done);
+  }
+
+  private lock({ version }: Attempt, done: (locks: SlotEnd[]) => void): void {
+    this.since ??= version;
+    const { parts, time, since } = this;
+    const beganMs = Math.floor(parts.hybridClock.nowMs());
+    const lockOne = ({ row }: LocatedKey, onEnd: (end: SlotEnd) => void) => {
+      // This attempt never commits, so each key can give the verdict on its own lock.
+      const step: Step = { kind: "lock", first: row, beganMs, since, patienceMs: this.patienceMs };
+      sendWhenFree(parts, { row, attempt: version, step }, since, time, onEnd);
+    };
+    each(this.keys, lockOne, done);
+  }
+}
+
+export function versionOf({ context }: View): Stamp {
+  return lastStampOf(context) ?? NO_VERSION;
+}
+
+function haveSameVersions(views: readonly View[], before: readonly Stamp[] | undefined): boolean {
+  return before?.every((version, index) => compareStamps(version, versionOf(views[index] as View)) === 0) === true;
+}

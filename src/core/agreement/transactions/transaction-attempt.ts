@@ -1,0 +1,155 @@
+/**
+ * How an attempt begins, gets its locks, and gives them up. Transactions share this with reads that lock their keys.
+ *
+ * An attempt waits only for younger transactions. If it meets the lock of an older one it gives up its own, and waits
+ * without any. So there is no deadlock (wait-die: Rosenkrantz, Stearns and Lewis 1978).
+ */
+
+import { each } from "../../../util/each.js";
+import type { RequestTime } from "../../../util/request-time.js";
+import {
+  type CoordinatorParts,
+  type Failed,
+  type Failure,
+  type FailureKind,
+  failureBeforeSending,
+} from "../../coordinator/coordinator.js";
+import { NO_VERSION } from "../../crdt/agreed.js";
+import type { Slot } from "../../crdt/slot.js";
+import { compareStamps, type Stamp } from "../../crdt/stamp.js";
+import type { ProposalEnd } from "../forwarded-proposal.js";
+import type { Latches } from "./latches.js";
+import { slotOf } from "./transaction-change.js";
+import { cleanupTime, resolve, SlotWaiter } from "./transaction-finish.js";
+import { HELD, PLAIN_VERDICT, type StepOrder, sendStep } from "./transaction-step.js";
+
+export interface Attempt {
+  readonly version: Stamp;
+  /** To be called once, when the attempt sends no more steps. */
+  readonly onEnd: () => void;
+}
+
+export interface TransactionParts extends CoordinatorParts {
+  /** The attempts of this node that may still send steps. */
+  readonly attempts: Set<Attempt>;
+  readonly latches: Latches;
+}
+
+/** The answer to a step that needs the slot of a row. */
+export type SlotEnd = ProposalEnd & { readonly row: Uint8Array };
+
+/** For how long others wait for a lock, unless its attempt asks for more. */
+export const PATIENCE_MS = 500;
+
+export const CONTENDED: Failed = failedWith("timeout", "too many other requests wanted the same keys: try again");
+
+/** Runs a request when this node's earlier ones for the same keys have their answers. */
+export function inTurn<Outcome>(
+  { latches }: TransactionParts,
+  keys: readonly { readonly row: Uint8Array }[],
+  time: RequestTime,
+  run: (end: (outcome: Outcome | Failed) => void) => void,
+  done: (outcome: Outcome | Failed) => void,
+): void {
+  const onTurn = (release: () => void) =>
+    run((outcome) => {
+      release();
+      done(outcome);
+    });
+  latches.take(
+    keys.map(({ row }) => row),
+    time,
+    onTurn,
+    () => done(CONTENDED),
+  );
+}
+
+/** Stamps an attempt, as soon as no backup holds it back. */
+export function beginAttempt(
+  parts: TransactionParts,
+  aboveUs: number,
+  time: RequestTime,
+  onBegun: (attempt: Attempt) => void,
+  onFailed: (outcome: Failed) => void,
+): void {
+  const cancelDeadline = parts.clock.after(time.remainingMs, () => {
+    cancelWait();
+    onFailed({ ok: false, failure: HELD });
+  });
+  const cancelWait = parts.backupHold.beforeAttempt((release) => {
+    cancelDeadline();
+    parts.hybridClock.tick(aboveUs, (version) => {
+      if (version === undefined) {
+        release();
+        return onFailed(
+          failedWith("disk-full", "this node cannot give the transaction a timestamp, because its disk is full"),
+        );
+      }
+      const onEnd = () => {
+        parts.attempts.delete(attempt);
+        release();
+      };
+      const attempt: Attempt = { version, onEnd };
+      parts.attempts.add(attempt);
+      onBegun(attempt);
+    });
+  });
+}
+
+/** Sends a step that needs the slot of its cell, again and again while that has a record or a younger lock. */
+export function sendWhenFree(
+  parts: CoordinatorParts,
+  order: StepOrder,
+  since: Stamp,
+  time: RequestTime,
+  done: (end: SlotEnd) => void,
+): void {
+  const { row } = order;
+  const waiter = new SlotWaiter(parts, row, time, since);
+  const send = (): void =>
+    sendStep(parts, order, time, (end) => {
+      const slot = blockerIn(end);
+      // An older lock gets a second look, since it often belongs to the client's last commit and is about to go.
+      const givesWay = slot?.kind === "lock" && compareStamps(slot.since, since) < 0 && waiter.isWaitingFor(slot);
+      if (slot === undefined || givesWay) done({ ...end, row });
+      else waiter.wait(slot, (failure) => (failure === undefined ? send() : done({ failure, row })));
+    });
+  send();
+}
+
+/** Waits until the older locks that an attempt has met are gone. */
+export function awaitOlder(
+  parts: CoordinatorParts,
+  ends: readonly SlotEnd[],
+  time: RequestTime,
+  done: (failure: Failure | undefined) => void,
+): void {
+  const awaitOne = (end: SlotEnd, onGone: typeof done) => {
+    const { row } = end;
+    const waiter = new SlotWaiter(parts, row, time);
+    // A verdict on no attempt changes nothing, and tells what is in the slot.
+    const look = ({ attempt }: Slot) =>
+      sendStep(parts, { row, attempt: NO_VERSION, step: PLAIN_VERDICT }, time, (found) => {
+        if ("failure" in found) onGone({ ...found.failure, mayHaveApplied: false });
+        else waitFor(slotOf(found.state, attempt));
+      });
+    const waitFor = (slot: Slot | undefined): void =>
+      slot === undefined ? onGone(undefined) : waiter.wait(slot, (failure) => (failure ? onGone(failure) : look(slot)));
+    waitFor(blockerIn(end));
+  };
+  each(ends, awaitOne, (failures) => done(failures.find((failure) => failure !== undefined)));
+}
+
+export function blockerIn(end: ProposalEnd): Slot | undefined {
+  return "failure" in end || end.status !== "locked" ? undefined : end.state?.slot;
+}
+
+/** Ends an attempt that can never commit. `locks` are the answers to its locks. */
+export function dropLocks(parts: CoordinatorParts, { version, onEnd }: Attempt, locks: readonly SlotEnd[]): void {
+  const rows = locks.flatMap((end) => ("failure" in end || end.status === "done" ? [end.row] : []));
+  resolve(parts, { rows, attempt: version, isCommitted: false }, cleanupTime(parts), onEnd);
+}
+
+export function failedWith(kind: FailureKind, detail: string): Failed {
+  return { ok: false, failure: failureBeforeSending(kind, "QUORUM", detail) };
+}

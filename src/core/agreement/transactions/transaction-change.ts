@@ -1,0 +1,177 @@
+/**
+ * What each step of a transaction makes of one agreed cell. Pure. transaction.ts has the order of the steps.
+ *
+ * Any step may be made twice, or long after its sender has given up: by a second proposer, or because a minority had
+ * accepted it and a later ballot finds it. None of that does harm:
+ *
+ * - A late `decide` meets the bar, or the version that it has made itself.
+ * - A late `lock` with a change meets the version of its own commit. Any other late lock is dropped by whoever meets it.
+ * - A late `verdict` may deny a commit whose record is cleared. By then that attempt has no lock left to drop.
+ * - A late `resolve` or `clear` finds no slot of its attempt.
+ */
+
+import { unreachable } from "../../../util/assert.js";
+import { equalBytes, NO_BYTES } from "../../../util/bytes.js";
+import type { Limits } from "../../config/limits.js";
+import { type Agreed, NO_VERSION } from "../../crdt/agreed.js";
+import { type KnownChanges, NO_CHANGES } from "../../crdt/known-changes.js";
+import type { ChangeId } from "../../crdt/operation.js";
+import { type Slot, TRANSACTION_AGE_MS_MAX } from "../../crdt/slot.js";
+import { compareStamps, type Stamp } from "../../crdt/stamp.js";
+import { skewMsMax } from "../../replica/entry-age.js";
+import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
+import { type Answer, holds, type Judgement, type JudgingContext, OLD_IDS_MAX, written } from "../agreed-rules.js";
+
+type StepRequest = AgreedRequest & { readonly row: Uint8Array; readonly version: Stamp };
+type StepOf<Kind extends Step["kind"]> = Extract<Step, { kind: Kind }>;
+
+/** The share of the largest message that a value and a waiting value may fill. The rest is for ids and names. */
+const VALUES_SHARE_MAX = 0.75;
+
+export function judgeStep(cell: Agreed, request: StepRequest, step: Step, moment: JudgingContext): Judgement {
+  const own = slotOf(cell, request.version);
+  switch (step.kind) {
+    case "lock":
+      return own === undefined ? lock(cell, request, step, moment) : unchanged("done");
+    case "decide":
+      return decide(cell, request, step, moment);
+    case "verdict":
+      return own?.kind === "record" ? unchanged("done", own.attempt) : bar(cell, request, step, moment);
+    case "resolve": {
+      if (own?.kind !== "lock") return unchanged("done");
+      // A bar of 0 stops nothing. It tells a replica that has missed the lock that this state is no news for its feed.
+      const dropped = { ...cell, barredUs: cell.barredUs ?? 0 };
+      const resolved =
+        step.isCommitted && own.op !== undefined ? written(cell, own.op, own.attempt, own.fence) : dropped;
+      return changed({ ...resolved, slot: undefined }, moment);
+    }
+    case "clear":
+      return own?.kind === "record" ? changed({ ...cell, slot: undefined }, moment) : unchanged("done");
+    default:
+      return unreachable(step);
+  }
+}
+
+/** The cell's slot, if it belongs to this attempt. */
+export function slotOf(cell: Agreed | undefined, attempt: Stamp): Slot | undefined {
+  const slot = cell?.slot;
+  return slot !== undefined && compareStamps(slot.attempt, attempt) === 0 ? slot : undefined;
+}
+
+function lock(cell: Agreed, request: StepRequest, step: StepOf<"lock">, moment: JudgingContext): Judgement {
+  const { version: attempt, op, fence = 0 } = request;
+  const obstacle = obstacleTo(cell, request, step.beganMs, moment);
+  if (obstacle !== undefined) return unchanged(obstacle);
+  if (equalBytes(request.row, step.first) && isBarred(cell, attempt)) return unchanged("barred");
+  const roomBytes = Math.min(moment.limits.frameBytesMax, moment.limits.peerQueueBytesMax) * VALUES_SHARE_MAX;
+  if (op?.kind === "put" && cell.value.length + op.value.length > roomBytes) return unchanged("too-large");
+  const { first, since, patienceMs } = step;
+  return changed({ ...cell, slot: { kind: "lock", attempt, first, since, patienceMs, op, fence } }, moment);
+}
+
+/** The commit: one change writes the first key, the name of the call, and the record. */
+function decide(cell: Agreed, request: StepRequest, step: StepOf<"decide">, moment: JudgingContext): Judgement {
+  const { version: attempt, op, id, fence = 0 } = request;
+  const earlier = outcomeOfCall(cell, id);
+  if (earlier !== undefined) return { kind: "same", ...earlier };
+  if (op === undefined || id === undefined || isBarred(cell, attempt)) return unchanged("barred");
+  const obstacle = obstacleTo(cell, request, step.beganMs, moment);
+  if (obstacle !== undefined) return unchanged(obstacle);
+  const calls = withCall(cell, id, attempt, step.beganMs, moment);
+  if (calls === undefined) return unchanged("too-many-ids");
+  const { others } = step;
+  const slot: Slot | undefined = others.length === 0 ? undefined : { kind: "record", attempt, others };
+  return changed({ ...written(cell, op, attempt, fence), calls, slot }, moment);
+}
+
+/** Why an attempt can neither lock the cell nor commit at it, if so. */
+function obstacleTo(
+  cell: Agreed,
+  request: StepRequest,
+  beganMs: number,
+  moment: JudgingContext,
+): Answer["status"] | undefined {
+  const { version, op, condition, fence } = request;
+  if (isTooOld(Math.min(beganMs, version.timeUs / 1000), moment)) return "too-old";
+  if (cell.slot !== slotOf(cell, version)) return "locked";
+  if (fence !== undefined && fence < cell.fence) return "fenced";
+  if (!holds(condition, cell)) return "unmet";
+  return op !== undefined && version.timeUs <= cell.version.timeUs ? "overtaken" : undefined;
+}
+
+/** The verdict on an attempt without a record: it can never commit from now on. The answer is about its whole call. */
+function bar(cell: Agreed, { version, id }: StepRequest, step: StepOf<"verdict">, moment: JudgingContext): Judgement {
+  const slot = slotOf(cell, version) === undefined ? cell.slot : undefined;
+  const barred = isBarred(cell, version)
+    ? cell
+    : { ...cell, slot, barredUs: Math.max(cell.barredUs ?? 0, version.timeUs) };
+  const answerWith = (state: Agreed, status: Answer["status"], made = NO_VERSION): Judgement =>
+    state === cell ? unchanged(status, made) : { ...changed(state, moment), answer: { status, version: made } };
+  if (id === undefined) return answerWith(barred, "barred");
+  const earlier = outcomeOfCall(cell, id);
+  if (earlier !== undefined) return answerWith(barred, earlier.status, earlier.version);
+  // The name may have been forgotten, so its absence proves nothing.
+  if (isTooOld(step.beganMs, moment)) return answerWith(barred, "too-old");
+  if (!step.refuses) return answerWith(barred, "barred");
+  const calls = withCall(cell, id, NO_VERSION, step.beganMs, moment);
+  return calls === undefined ? answerWith(barred, "too-many-ids") : answerWith({ ...barred, calls }, "call-refused");
+}
+
+/**
+ * A verdict bars all earlier attempts too, but for one that has locked its first key. That one had no verdict yet, since a
+ * verdict removes this lock and the bar keeps it from coming back.
+ */
+function isBarred(cell: Agreed, attempt: Stamp): boolean {
+  return attempt.timeUs <= (cell.barredUs ?? 0) && slotOf(cell, attempt) === undefined;
+}
+
+function isTooOld(beganMs: number, { nowMs }: JudgingContext): boolean {
+  return nowMs > beganMs + TRANSACTION_AGE_MS_MAX;
+}
+
+function outcomeOfCall({ calls }: Agreed, id: ChangeId | undefined): Answer | undefined {
+  const call = id === undefined ? undefined : calls?.find(id);
+  if (call === undefined) return undefined;
+  if (call === "other-body") return { status: "id-reused", version: NO_VERSION };
+  return { status: call.version.timeUs === 0 ? "call-refused" : "done", version: call.version };
+}
+
+/** The cell's names and one more, or undefined if there is no room: a name that is still needed is never displaced. */
+function withCall(
+  cell: Agreed,
+  id: ChangeId,
+  version: Stamp,
+  beganMs: number,
+  moment: JudgingContext,
+): KnownChanges | undefined {
+  const { limits } = moment;
+  const kept = keptCalls(cell, moment);
+  if (kept.count >= limits.keptIdsMax) return undefined;
+  // A client whose clock is behind must not shorten the time in which it may repeat its call.
+  const untilMs = Math.max(beganMs, Math.floor(moment.nowMs)) + neededMs(limits) + limits.idKeptMs;
+  return kept.with({ ...id, version, untilMs }, limits.keptIdsMax);
+}
+
+/** The names of calls that may still commit by some node's clock, and a few older ones for `idKeptMs` more. */
+export function keptCalls({ calls = NO_CHANGES }: Agreed, { nowMs, limits }: JudgingContext): KnownChanges {
+  const surplus = calls.count - Math.min(OLD_IDS_MAX, limits.keptIdsMax - 1);
+  return calls.without((untilMs, index) => untilMs - (index < surplus ? limits.idKeptMs : 0) < nowMs);
+}
+
+function neededMs(limits: Limits): number {
+  return TRANSACTION_AGE_MS_MAX + skewMsMax(limits);
+}
+
+/** A state without its values and ids, which may be large: what a coordinator needs to know of a step's outcome. */
+export function outlineOf(state: Agreed): Agreed {
+  const slot = state.slot?.kind === "lock" ? { ...state.slot, op: undefined } : state.slot;
+  return { ...state, value: NO_BYTES, known: NO_CHANGES, calls: undefined, slot };
+}
+
+function changed(state: Agreed, { ballot }: JudgingContext): Judgement & { kind: "next" } {
+  return { kind: "next", state: { ...state, stamp: ballot } };
+}
+
+function unchanged(status: Answer["status"], version = NO_VERSION): Judgement {
+  return { kind: "same", status, version };
+}

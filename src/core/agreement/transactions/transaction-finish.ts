@@ -1,0 +1,155 @@
+/**
+ * Finishes attempts of transactions. Any node may do so at any time, since the outcome lies in the attempt's first key.
+ * Clocks only decide for how long others wait before they do.
+ */
+
+import { each } from "../../../util/each.js";
+import { RequestTime } from "../../../util/request-time.js";
+import { type CoordinatorParts, type Failure, failureBeforeSending } from "../../coordinator/coordinator.js";
+import type { CommitRecord, Lock, Slot } from "../../crdt/slot.js";
+import { compareStamps, type Stamp } from "../../crdt/stamp.js";
+import type { ProposalEnd } from "../forwarded-proposal.js";
+import { slotOf } from "./transaction-change.js";
+import { failureIn, PLAIN_VERDICT, sendStep } from "./transaction-step.js";
+
+type OnEnd = (failure: Failure | undefined) => void;
+
+/** How long a record is left to its coordinator, which is usually about to clear it. */
+const RECORD_PATIENCE_MS = 50;
+/** The longest pause between two looks at a slot. */
+const PAUSE_MS_MAX = 50;
+/** A writer that has tried for so long finishes younger transactions at once, so that the oldest one gets through. */
+const STARVING_MS = 100;
+
+export const OUTCOME_LOST: Failure = failureBeforeSending(
+  "data-lost",
+  "QUORUM",
+  "a transaction depends on a key whose replicas all had their disks replaced at the same time: restore a backup, or run `murmur accept-data-loss`",
+);
+
+/** Applies the waiting changes in an attempt's locks, or drops them. The outcome must be certain. */
+export function resolve(
+  parts: CoordinatorParts,
+  { rows, attempt, isCommitted }: { rows: readonly Uint8Array[]; attempt: Stamp; isCommitted: boolean },
+  time: RequestTime,
+  done: OnEnd,
+): void {
+  each<Uint8Array, ProposalEnd>(
+    rows,
+    (row, onEnd) => sendStep(parts, { row, attempt, step: { kind: "resolve", isCommitted } }, time, onEnd),
+    (ends) => done(failureIn(ends)),
+  );
+}
+
+/** Resolves all locks of a committed attempt, and then clears its record. */
+export function complete(
+  parts: CoordinatorParts,
+  first: Uint8Array,
+  record: CommitRecord,
+  time: RequestTime,
+  done: OnEnd,
+): void {
+  const { attempt, others } = record;
+  const end: OnEnd = (failure) => {
+    parts.completing.delete(nameOf(attempt));
+    done(failure);
+  };
+  parts.completing.add(nameOf(attempt));
+  resolve(parts, { rows: others, attempt, isCommitted: true }, time, (unresolved) => {
+    // Without the record, a lock that is left would be dropped.
+    if (unresolved !== undefined) return end(unresolved);
+    sendStep(parts, { row: first, attempt, step: { kind: "clear" } }, time, (cleared) => end(failureIn([cleared])));
+  });
+}
+
+/** Frees the slot of a row. The slot must be from a decided state. */
+export function finish(parts: CoordinatorParts, row: Uint8Array, slot: Slot, time: RequestTime, done: OnEnd): void {
+  if (slot.kind === "lock") return finishLock(parts, row, slot, time, done);
+  parts.meter.count("murmur_transactions_finished_by_others_total", { outcome: "committed" });
+  complete(parts, row, slot, time, done);
+}
+
+function finishLock(
+  parts: CoordinatorParts,
+  row: Uint8Array,
+  { first, attempt }: Lock,
+  time: RequestTime,
+  done: OnEnd,
+): void {
+  // A first key that is lost looks like one at which nothing has committed. A loss may also become known meanwhile.
+  const isLost = () => parts.lostData.covers(() => first);
+  if (isLost()) return done(OUTCOME_LOST);
+  sendStep(parts, { row: first, attempt, step: PLAIN_VERDICT }, time, (verdict) => {
+    if ("failure" in verdict) return done(verdict.failure);
+    if (isLost()) return done(OUTCOME_LOST);
+    const record = slotOf(verdict.state, attempt);
+    const isCommitted = record?.kind === "record";
+    parts.meter.count("murmur_transactions_finished_by_others_total", {
+      outcome: isCommitted ? "committed" : "aborted",
+    });
+    // The caller waits only for its own row, since another one may have no majority.
+    resolve(parts, { rows: [row], attempt, isCommitted }, time, done);
+    if (isCommitted && !parts.completing.has(nameOf(attempt)))
+      complete(parts, first, record, cleanupTime(parts), () => {});
+  });
+}
+
+/** The time for steps for which no client waits. What is left after it is finished by others. */
+export function cleanupTime({ clock, limits }: CoordinatorParts): RequestTime {
+  return new RequestTime(clock, limits.requestDeadlineMs);
+}
+
+function nameOf({ timeUs, actor }: Stamp): string {
+  return `${timeUs} ${actor}`;
+}
+
+/**
+ * The wait of one request for the slot of one row.
+ */
+export class SlotWaiter {
+  private attempt: Stamp | undefined;
+  private metAtMs = 0;
+
+  constructor(
+    private readonly parts: CoordinatorParts,
+    private readonly row: Uint8Array,
+    private readonly time: RequestTime,
+    /** When a writer began. A reader has no need to be faster than anybody. */
+    private readonly since?: Stamp,
+  ) {}
+
+  isWaitingFor(slot: Slot): boolean {
+    return this.attempt !== undefined && compareStamps(this.attempt, slot.attempt) === 0;
+  }
+
+  /** Calls `done` when it is worth trying again, or with the reason why the request fails. */
+  wait(slot: Slot, done: OnEnd): void {
+    const { parts, time } = this;
+    if (!this.isWaitingFor(slot)) {
+      this.attempt = slot.attempt;
+      this.metAtMs = time.elapsedMs;
+    }
+    const waitedMs = time.elapsedMs - this.metAtMs;
+    const pauseMs = Math.min(1 + waitedMs / 4, PAUSE_MS_MAX);
+    if (time.remainingMs <= 2 * pauseMs) {
+      done(failureBeforeSending("timeout", "QUORUM", "a transaction had this key locked until the timeout"));
+    } else if (this.isDue(slot, waitedMs)) {
+      finish(parts, this.row, slot, time, (failure) => done(failure && blockedBy(failure)));
+    } else parts.clock.after(pauseMs, () => done(undefined));
+  }
+
+  private isDue(slot: Slot, waitedMs: number): boolean {
+    const nowMs = this.parts.hybridClock.nowMs();
+    // The attempt may have been stamped by a clock that is ahead.
+    const ageMs = Math.max(waitedMs, nowMs - slot.attempt.timeUs / 1000);
+    if (slot.kind === "record") return ageMs >= RECORD_PATIENCE_MS && !this.parts.completing.has(nameOf(slot.attempt));
+    const { since } = this;
+    const isStarving = since !== undefined && nowMs - since.timeUs / 1000 >= STARVING_MS;
+    return ageMs >= slot.patienceMs || (isStarving && compareStamps(since, slot.since) < 0);
+  }
+}
+
+function blockedBy(failure: Failure): Failure {
+  const detail = `the key waits for a transaction that cannot be finished now: ${failure.detail}`;
+  return { ...failure, detail, mayHaveApplied: false };
+}

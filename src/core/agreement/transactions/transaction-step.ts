@@ -1,0 +1,60 @@
+/**
+ * Sends one step of a transaction to the owners of its cell. All steps leave a node here.
+ */
+
+import type { RequestTime } from "../../../util/request-time.js";
+import { type CoordinatorParts, type Failure, failureBeforeSending, locateRow } from "../../coordinator/coordinator.js";
+import type { Stamp } from "../../crdt/stamp.js";
+import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
+import { ForwardedProposal, type ProposalEnd, READING, withAbleOwners } from "../forwarded-proposal.js";
+
+export interface StepOrder {
+  readonly row: Uint8Array;
+  readonly attempt: Stamp;
+  readonly step: Step;
+  readonly wanted?: Partial<AgreedRequest>;
+}
+
+/** The pause before a step that has failed is sent again. */
+const RETRY_MS = 50;
+
+/** Asks about one attempt, and not about its call. */
+export const PLAIN_VERDICT: Step = { kind: "verdict", beganMs: 0, refuses: false };
+
+export const HELD: Failure = failureBeforeSending(
+  "unavailable",
+  "QUORUM",
+  "a backup holds transactions back for a few seconds: try again",
+);
+
+/** Repeats a step until it has an answer or the time is over. After a failure it may still be made, at any time. */
+export function sendStep(
+  parts: CoordinatorParts,
+  order: StepOrder,
+  time: RequestTime,
+  done: (end: ProposalEnd) => void,
+): void {
+  const { row, attempt, step } = order;
+  const wanted = { ...READING, ...order.wanted, step };
+  const send = () => {
+    const place = withAbleOwners(parts, locateRow(parts, row));
+    const input = { wanted, version: attempt, level: "QUORUM" as const, deadlineMs: time.remainingMs };
+    new ForwardedProposal(parts, place, input, (end) => {
+      if ("failure" in end && time.remainingMs > 2 * RETRY_MS) parts.clock.after(RETRY_MS, send);
+      else done(end);
+    }).begin();
+  };
+  if (step.kind === "lock" || step.kind === "verdict") return send();
+  const cancelDeadline = parts.clock.after(time.remainingMs, () => {
+    cancelWait();
+    done({ failure: HELD });
+  });
+  const cancelWait = parts.backupHold.beforeStep(() => {
+    cancelDeadline();
+    send();
+  });
+}
+
+export function failureIn(ends: readonly ProposalEnd[]): Failure | undefined {
+  return ends.find((end) => "failure" in end)?.failure;
+}

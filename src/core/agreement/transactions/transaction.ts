@@ -1,0 +1,287 @@
+/**
+ * One transaction at its coordinator, after Percolator (Peng and Dabek 2010). Each step is an agreed change of one cell
+ * (transaction-change.ts). An attempt is named by the version that it gives to all keys that it writes.
+ *
+ *   lock      all keys but the first written one, side by side
+ *   decide    at the first key. This is the commit, and the client gets its answer
+ *   resolve   each lock, whose waiting change is then made
+ *   clear     the record of the commit
+ *
+ * Once `decide` was sent, only the first key knows the outcome. So unless the answer is a commit, no lock is dropped
+ * before a `verdict` has barred the attempt there.
+ */
+
+import { Writer } from "../../../util/bytes.js";
+import { each } from "../../../util/each.js";
+import type { RequestTime } from "../../../util/request-time.js";
+import type { Failed, Failure, FailureKind } from "../../coordinator/coordinator.js";
+import { contextOf, NO_VERSION } from "../../crdt/agreed.js";
+import { BODY_BYTES, type ChangeId, ID_BYTES } from "../../crdt/operation.js";
+import { TRANSACTION_AGE_MS_MAX } from "../../crdt/slot.js";
+import { compareStamps, type Stamp, writeStamp } from "../../crdt/stamp.js";
+import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
+import { REFUSAL_DETAILS, unmetText, type Versioned } from "../agreed-rules.js";
+import type { ProposalEnd } from "../forwarded-proposal.js";
+import type { FailedItem, TransactionKey, TransactOutcome, TransactRequest } from "./transaction-api.js";
+import {
+  type Attempt,
+  awaitOlder,
+  beginAttempt,
+  CONTENDED,
+  dropLocks,
+  failedWith,
+  PATIENCE_MS,
+  type SlotEnd,
+  sendWhenFree,
+  type TransactionParts,
+} from "./transaction-attempt.js";
+import { cleanupTime, complete } from "./transaction-finish.js";
+import { failureIn, type StepOrder, sendStep } from "./transaction-step.js";
+
+/** A write or a check. */
+export interface Item extends Pick<FailedItem, "list" | "index"> {
+  readonly address: TransactionKey;
+  readonly row: Uint8Array;
+  readonly wanted: Pick<AgreedRequest, "op" | "condition" | "fence">;
+}
+
+interface Call extends Pick<TransactRequest, "id" | "isFirst"> {
+  /** The write with the lowest row, so that all attempts of a call choose the same one. */
+  readonly first: Item;
+  readonly others: readonly Item[];
+  readonly beganMs: number;
+  readonly time: RequestTime;
+}
+
+/** The answer to the lock or the decision of an item. */
+type ItemEnd = SlotEnd & { readonly item: Item };
+
+/** The longest time for which a slow transaction asks others to wait. */
+const PATIENCE_MS_MAX = 16_000;
+
+/** The answers after which another attempt would fare no better. */
+const FINAL_ANSWERS: Readonly<Record<string, readonly [FailureKind, string]>> = {
+  "id-reused": ["id-reused", REFUSAL_DETAILS["id-reused"]],
+  "too-old": [
+    "timeout",
+    `the transaction began more than ${TRANSACTION_AGE_MS_MAX / 1000} s ago, and cannot commit any more: read its keys to see whether it did`,
+  ],
+  "too-many-ids": [
+    "too-many-ids",
+    "a key had too many transactions within the last minute (keptIdsMax): try again later",
+  ],
+  "too-large": [
+    "too-large",
+    "the old and the new value of a key do not fit into one message together: raise frameBytesMax and peerQueueBytesMax",
+  ],
+};
+
+export class Transaction {
+  /** The version of the first attempt. */
+  private since = NO_VERSION;
+  private patienceMs = PATIENCE_MS;
+  private attemptBeganMs = 0;
+  /** The answers to the locks of the present attempt. */
+  private locks: readonly ItemEnd[] = [];
+
+  /** `done` is called exactly once. */
+  constructor(
+    private readonly parts: TransactionParts,
+    private readonly call: Call,
+    private readonly done: (outcome: TransactOutcome) => void,
+  ) {}
+
+  begin(aboveUs = 0): void {
+    beginAttempt(this.parts, aboveUs, this.call.time, (attempt) => this.lock(attempt), this.done);
+  }
+
+  /** The items whose conditions the last attempt may not have come to test. */
+  get untested(): Item[] {
+    const blocked = this.locks.flatMap((end) => (statusOf(end) === "locked" ? end.item : []));
+    return [this.call.first, ...blocked.filter(({ row }) => row !== this.call.first.row)];
+  }
+
+  /** A call without a name gets one, by which its own coordinator recognizes a commit that others have completed. */
+  private get id(): ChangeId {
+    if (this.call.id !== undefined) return this.call.id;
+    const writer = new Writer(ID_BYTES);
+    writeStamp(writer, this.since);
+    // Names are searched by their first byte, which should differ.
+    const id = writer.finish();
+    id.subarray(0, ID_BYTES / 2).reverse();
+    return { id, body: new Uint8Array(BODY_BYTES) };
+  }
+
+  /** Later attempts lock the first key too, or a stream of single writes would overtake each of them. */
+  private lockedBy({ version }: Attempt): readonly Item[] {
+    const { first, others } = this.call;
+    if (version === this.since || others.length === 0) return others;
+    return [...others, { ...first, wanted: { ...first.wanted, op: undefined } }];
+  }
+
+  private lock(attempt: Attempt): void {
+    const { first, beganMs, time } = this.call;
+    if (this.since === NO_VERSION) this.since = attempt.version;
+    this.attemptBeganMs = time.elapsedMs;
+    const step: Step = { kind: "lock", first: first.row, beganMs, since: this.since, patienceMs: this.patienceMs };
+    each<Item, ItemEnd>(
+      this.lockedBy(attempt),
+      (item, onEnd) => this.send(attempt, item, step, onEnd),
+      (ends) => {
+        this.locks = ends;
+        if (ends.every((end) => statusOf(end) === "done")) this.decide(attempt, ends);
+        else if (this.call.id !== undefined && isRefusal(ends)) this.askVerdict(attempt, ends, NO_VERSION);
+        else this.abort(attempt, ends);
+      },
+    );
+  }
+
+  private decide(attempt: Attempt, locks: readonly ItemEnd[]): void {
+    const { first, others, beganMs } = this.call;
+    this.send(attempt, first, { kind: "decide", beganMs, others: others.map(({ row }) => row) }, (end) => {
+      if (isCommitOf(attempt, end)) this.commit(attempt);
+      else if ("failure" in end) this.giveUp(attempt, end.failure);
+      else this.askVerdict(attempt, [...locks, end], attempt.version);
+    });
+  }
+
+  private send({ version }: Attempt, item: Item, step: Step, done: (end: ItemEnd) => void): void {
+    const wanted = step.kind === "decide" ? { ...item.wanted, id: this.id } : item.wanted;
+    const order = { row: item.row, attempt: version, step, wanted };
+    sendWhenFree(this.parts, order, this.since, this.call.time, (end) => done({ ...end, item }));
+  }
+
+  /**
+   * Asks what has become of the call, whose conditions may have failed because of its own earlier commit. An attempt that
+   * has sent no decision needs no bar, and gives `NO_VERSION` as `barred`.
+   */
+  private askVerdict(attempt: Attempt, ends: readonly ItemEnd[], barred: Stamp): void {
+    const { id, isFirst, time } = this.call;
+    // Once the client has heard of a refusal, an attempt at another coordinator must not commit.
+    const refuses = id !== undefined && isFirst !== true && failedItemsIn(ends).length > 0;
+    sendStep(this.parts, this.verdictOrder(barred, refuses), time, (verdict) => {
+      if ("failure" in verdict) return this.giveUp(attempt, verdict.failure);
+      if (isCommitOf(attempt, verdict)) return this.commit(attempt);
+      if (verdict.status === "barred") return this.abort(attempt, ends);
+      this.dropLocks(attempt);
+      if (verdict.status === "done") return this.done({ ok: true, context: contextOf(verdict.version ?? NO_VERSION) });
+      const failure = finalFailureIn([verdict]);
+      if (failure === undefined) this.done(refusalWith(failedItemsIn(ends)));
+      else this.done(failure.kind === "id-reused" ? { ok: false, failure } : unknown(failure));
+    });
+  }
+
+  private verdictOrder(version: Stamp, refuses: boolean): StepOrder {
+    const { first, beganMs } = this.call;
+    return { row: first.row, attempt: version, step: { kind: "verdict", beganMs, refuses }, wanted: { id: this.id } };
+  }
+
+  private commit(attempt: Attempt): void {
+    this.parts.meter.count("murmur_transaction_commits_total");
+    this.complete(attempt);
+    this.done({ ok: true, context: contextOf(attempt.version) });
+  }
+
+  /** Ends an attempt that can never commit, and begins another one if that may help. */
+  private abort(attempt: Attempt, ends: readonly ItemEnd[]): void {
+    this.dropLocks(attempt);
+    const failed = failedItemsIn(ends);
+    const failure = failureIn(ends) ?? finalFailureIn(ends);
+    if (failure !== undefined) this.done({ ok: false, failure: { ...failure, mayHaveApplied: false } });
+    else if (failed.length > 0) this.done(refusalWith(failed));
+    else this.retry(attempt.version, ends);
+  }
+
+  private retry(last: Stamp, ends: readonly ItemEnd[]): void {
+    const { time } = this.call;
+    this.parts.meter.count("murmur_transaction_conflicts_total", { outcome: "retried" });
+    const states = ends.flatMap((end) => ("failure" in end ? [] : (end.state ?? [])));
+    const ageMs = Math.max(
+      time.elapsedMs - this.attemptBeganMs,
+      ...states.map(({ stamp }) => (stamp.timeUs - last.timeUs) / 1000),
+    );
+    // On a slow network, or with a clock that is behind, others would take every attempt for that of a dead node.
+    if (ageMs >= this.patienceMs && ends.some((end) => statusOf(end) === "barred")) {
+      this.patienceMs = Math.ceil(Math.min(PATIENCE_MS_MAX, ageMs + PATIENCE_MS));
+    }
+    const aboveUs = Math.max(
+      last.timeUs,
+      ...states.flatMap(({ version, barredUs = 0, slot }) => [version.timeUs, barredUs, slot?.attempt.timeUs ?? 0]),
+    );
+    awaitOlder(this.parts, ends, time, (failure) => {
+      if (failure !== undefined) this.done({ ok: false, failure });
+      else if (time.remainingMs <= 1) this.done(CONTENDED);
+      else this.begin(aboveUs);
+    });
+  }
+
+  /** Tells the client that the outcome is unknown, and tries for a while longer to free the keys. */
+  private giveUp(attempt: Attempt, failure: Failure): void {
+    sendStep(this.parts, this.verdictOrder(attempt.version, false), cleanupTime(this.parts), (verdict) => {
+      if ("failure" in verdict) attempt.onEnd();
+      else if (isCommitOf(attempt, verdict)) this.complete(attempt);
+      else this.dropLocks(attempt);
+    });
+    this.done(unknown(failure));
+  }
+
+  private complete({ version, onEnd }: Attempt): void {
+    const { parts, call } = this;
+    const others = call.others.map(({ row }) => row);
+    if (others.length === 0) onEnd();
+    else complete(parts, call.first.row, { kind: "record", attempt: version, others }, cleanupTime(parts), onEnd);
+  }
+
+  private dropLocks(attempt: Attempt): void {
+    dropLocks(this.parts, attempt, this.locks);
+  }
+}
+
+function statusOf(end: ProposalEnd): string {
+  return "failure" in end ? "failed" : end.status;
+}
+
+/** Whether the first key says that this attempt has committed, and not another one of the same call. */
+function isCommitOf({ version }: Attempt, end: ProposalEnd): boolean {
+  return !("failure" in end) && end.status === "done" && compareStamps(end.version ?? NO_VERSION, version) === 0;
+}
+
+function isRefusal(ends: readonly ItemEnd[]): boolean {
+  return failureIn(ends) === undefined && (failedItemsIn(ends).length > 0 || finalFailureIn(ends) !== undefined);
+}
+
+function finalFailureIn(ends: readonly ProposalEnd[]): Failure | undefined {
+  const final = ends.map((end) => FINAL_ANSWERS[statusOf(end)]).find((answer) => answer !== undefined);
+  return final && failedWith(...final).failure;
+}
+
+function failedItemsIn(ends: readonly ItemEnd[]): FailedItem[] {
+  return ends.flatMap((end) => {
+    if ("failure" in end || (end.status !== "unmet" && end.status !== "fenced")) return [];
+    return failedItem(end.item, end.status, end.state);
+  });
+}
+
+export function failedItem(
+  { list, index, wanted }: Item,
+  kind: FailedItem["kind"],
+  state: Versioned | undefined,
+): FailedItem {
+  const detail = kind === "unmet" ? unmetText(wanted.condition, state) : REFUSAL_DETAILS.fenced;
+  return { list, index, kind, detail, context: contextOf(state?.version ?? NO_VERSION) };
+}
+
+/** The outcome of a call that these items have stopped. It lists them in the order of the request. */
+export function refusalWith(items: readonly FailedItem[]): TransactOutcome {
+  const failed = ["writes", "checks"].flatMap((name) =>
+    items.filter(({ list }) => list === name).sort((a, b) => a.index - b.index),
+  );
+  const cause = failed.find(({ kind }) => kind === "fenced") ?? failed[0];
+  if (cause === undefined)
+    return { ...failedWith("unmet", "a condition did not hold when this call was sent before"), failed };
+  return { ...failedWith(cause.kind, `${cause.list}[${cause.index}]: ${cause.detail}`), failed };
+}
+
+function unknown(failure: Failure): Failed {
+  return { ok: false, failure: { ...failure, kind: "timeout", mayHaveApplied: true } };
+}

@@ -1,0 +1,189 @@
+/**
+ * Where clients' transactions enter a node: refuses those that cannot succeed before they lock anything, and begins the
+ * others (transaction.ts, read-together.ts).
+ */
+
+import { bytesToMapKey, compareBytes } from "../../../util/bytes.js";
+import { each } from "../../../util/each.js";
+import { RequestTime } from "../../../util/request-time.js";
+import type { Allowance } from "../../coordinator/allowance.js";
+import {
+  type CoordinatorParts,
+  type Failed,
+  type Failure,
+  failureBeforeSending,
+  hereOf,
+  isAgreed,
+  locate,
+  locateRow,
+  refusalOf,
+} from "../../coordinator/coordinator.js";
+import { planFor } from "../../coordinator/quorum.js";
+import { EMPTY_CONTEXT } from "../../crdt/causal-context.js";
+import type { NodeId } from "../../ports.js";
+import { skewMsMax } from "../../replica/entry-age.js";
+import { holds } from "../agreed-rules.js";
+import { READING, withAbleOwners } from "../forwarded-proposal.js";
+import { Latches } from "./latches.js";
+import { type LocatedKey, ReadTogether, versionOf } from "./read-together.js";
+import { failedItem, type Item, refusalWith, Transaction } from "./transaction.js";
+import {
+  type FailedItem,
+  type ReadTogetherOutcome,
+  type ReadTogetherRequest,
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_KEYS_MAX,
+  type TransactionKey,
+  type TransactionWrite,
+  type TransactOutcome,
+  type TransactRequest,
+} from "./transaction-api.js";
+import { failedWith, inTurn, type TransactionParts } from "./transaction-attempt.js";
+import { OUTCOME_LOST } from "./transaction-finish.js";
+
+type Done = (outcome: TransactOutcome) => void;
+
+export class Transactions {
+  private readonly parts: TransactionParts;
+
+  constructor(
+    parts: CoordinatorParts,
+    /** The members that are not known to have the ability `transactions`. */
+    private readonly unableMembers: () => readonly NodeId[],
+  ) {
+    this.parts = { ...parts, attempts: new Set(), latches: new Latches(parts) };
+  }
+
+  /** Whether this node has no steps left to send. They go on after a client has its answer. */
+  get isIdle(): boolean {
+    return this.parts.attempts.size === 0 && this.parts.completing.size === 0;
+  }
+
+  /** Reads several keys as they were at one moment; `done` is called exactly once. */
+  read(request: ReadTogetherRequest, done: (outcome: ReadTogetherOutcome) => void): void {
+    const keys = request.keys.map((address) => this.located(address));
+    const refusal = this.refusalOfKeys(keys);
+    if (refusal !== undefined) return done(refusal);
+    const time = new RequestTime(this.parts.clock, request.deadlineMs);
+    new ReadTogether(this.parts, keys, time, request.allowance).begin(done);
+  }
+
+  /** Makes all writes or none; `done` is called exactly once. */
+  transact(request: TransactRequest, done: Done): void {
+    const { parts } = this;
+    const writes = request.writes.map((write, index) => this.itemOf(write, "writes", index));
+    const checks = request.checks.map((check, index) => this.itemOf(check, "checks", index));
+    const items = [...writes, ...checks];
+    const beganMs = Math.max(0, Math.floor(request.beganMs ?? parts.hybridClock.nowMs()));
+    const refusal = this.refusalOfKeys(items) ?? this.refusalOfCall(items, beganMs);
+    if (refusal !== undefined) return done(refusal);
+    const time = new RequestTime(parts.clock, request.deadlineMs);
+    const [first] = writes.sort((a, b) => compareBytes(a.row, b.row));
+    if (first === undefined) return this.check(checks, time, done, request.allowance);
+    const { id, isFirst } = request;
+    const others = items.filter((item) => item !== first);
+    let transaction: Transaction;
+    const run = (end: Done) => {
+      transaction = new Transaction(parts, { id, isFirst, first, others, beganMs, time }, end);
+      transaction.begin();
+    };
+    inTurn<TransactOutcome>(parts, items, time, run, (outcome: TransactOutcome) => {
+      if (outcome.ok || outcome.failed === undefined) done(outcome);
+      else this.refuse(outcome.failed, transaction.untested, time, done);
+    });
+  }
+
+  /** Answers a refusal. The client wants to know all conditions that fail, so the untested ones are read. */
+  private refuse(failed: readonly FailedItem[], untested: readonly Item[], time: RequestTime, done: Done): void {
+    this.parts.meter.count("murmur_transaction_conflicts_total", { outcome: "refused" });
+    const isListed = (item: Item) => failed.some(({ list, index }) => list === item.list && index === item.index);
+    each<Item, TransactOutcome>(
+      untested.filter((item) => item.wanted.condition.kind !== "always" && !isListed(item)),
+      (item, onChecked) => this.check([item], time, onChecked),
+      (checks) => done(refusalWith([...failed, ...checks.flatMap((check) => (check.ok ? [] : (check.failed ?? [])))])),
+    );
+  }
+
+  /** Tests conditions on the values of one moment. */
+  private check(items: readonly Item[], time: RequestTime, done: Done, allowance?: Allowance): void {
+    new ReadTogether(this.parts, items, time, allowance).begin((outcome) => {
+      if (!outcome.ok) return done(outcome);
+      const failed = outcome.views.flatMap((view, index) => {
+        const item = items[index] as Item;
+        const state = { tombstone: view.contents.length === 0, version: versionOf(view) };
+        return holds(item.wanted.condition, state) ? [] : failedItem(item, "unmet", state);
+      });
+      done(failed.length === 0 ? { ok: true, context: EMPTY_CONTEXT } : refusalWith(failed));
+    });
+  }
+
+  private located(address: TransactionKey): LocatedKey {
+    return { address, row: locate(this.parts, address).row };
+  }
+
+  private itemOf(given: TransactionKey & Partial<TransactionWrite>, list: Item["list"], index: number): Item {
+    const { op, condition = READING.condition, fence } = given;
+    return {
+      ...this.located(given),
+      list,
+      index,
+      wanted: { op: list === "writes" ? op : undefined, condition, fence },
+    };
+  }
+
+  private refusalOfKeys(keys: readonly LocatedKey[]): Failed | undefined {
+    if (keys.length > TRANSACTION_KEYS_MAX) {
+      return failedWith(
+        "too-large",
+        `a transaction has at most ${TRANSACTION_KEYS_MAX} keys, and this one has ${keys.length}`,
+      );
+    }
+    for (const key of keys) {
+      const failure = this.refusalOfKey(key);
+      if (failure !== undefined) return { ok: false, failure };
+    }
+    const unable = this.unableMembers().join(", ");
+    if (unable === "") return undefined;
+    return failedWith(
+      "unavailable",
+      `transactions begin when all members have been up with a release that has them: update or start ${unable}`,
+    );
+  }
+
+  private refusalOfKey({ address: { bucket }, row }: LocatedKey): Failure | undefined {
+    const { parts } = this;
+    const refusal = refusalOf(parts, { bucket, level: "QUORUM" }, parts.stampRefusal());
+    if (refusal !== undefined) return refusal;
+    if (!isAgreed(parts, bucket)) {
+      return failedWith("type-mismatch", `transactions need buckets with \`writes: agreed\`, and "${bucket}" is none`)
+        .failure;
+    }
+    if (parts.lostData.covers(() => row)) return OUTCOME_LOST;
+    const { owners, otherLayoutOwners } = withAbleOwners(parts, locateRow(parts, row));
+    const plan = planFor("QUORUM", owners, hereOf(parts), otherLayoutOwners);
+    return plan.ok ? undefined : failureBeforeSending(plan.kind, "QUORUM", plan.detail, plan);
+  }
+
+  private refusalOfCall(items: readonly Item[], beganMs: number): Failed | undefined {
+    const rows = new Set<string>();
+    let bytes = 0;
+    for (const { row, list, index, wanted } of items) {
+      const name = bytesToMapKey(row);
+      if (rows.has(name))
+        return failedWith("type-mismatch", `${list}[${index}]: a key may occur only once in a transaction`);
+      rows.add(name);
+      if (wanted.op?.kind === "put") bytes += wanted.op.value.length;
+    }
+    if (bytes > TRANSACTION_BYTES_MAX) {
+      return failedWith(
+        "too-large",
+        `a transaction writes at most ${TRANSACTION_BYTES_MAX} bytes, and this one has ${bytes}`,
+      );
+    }
+    if (beganMs <= this.parts.hybridClock.nowMs() + skewMsMax(this.parts.limits)) return undefined;
+    return failedWith(
+      "clock-skew",
+      "the beginning of the transaction lies in the future: check the clock of the client",
+    );
+  }
+}

@@ -1,0 +1,361 @@
+/**
+ * The feed of a bucket, as the coordinator of its readers: a request for a page of changes, which may wait for them.
+ *
+ * Each node has a journal of the keys that changed on its disk (core/feed/journal.ts). A *round* asks all nodes for
+ * their next entries, reads those keys (feed-page.ts), and moves the cursor (feed-cursor.ts). A node that is down or late
+ * keeps its place, and is read later. After a round without changes, the nodes are asked to say when they have entries,
+ * and the first that does begins the next round.
+ */
+
+import { NO_BYTES } from "../../util/bytes.js";
+import { RequestTime } from "../../util/request-time.js";
+import { type AllReplies, type AskAllParts, askAll, IS_DOWN } from "../coordinator/ask-all.js";
+import {
+  type CoordinatorParts,
+  type Failure,
+  type FailureKind,
+  failureBeforeSending,
+  refusalOf,
+} from "../coordinator/coordinator.js";
+import type { Cancel, NodeId } from "../ports.js";
+import { skewMsMax } from "../replica/entry-age.js";
+import type { Ring } from "../ring/ring.js";
+import { HOLD_MS_MAX, type JournalPage, type KeyFilter } from "../rpc/feed-messages.js";
+import type { ChangesOutcome, ChangesRefusal, ChangesRequest, FeedChange } from "./feed-api.js";
+import {
+  advanced,
+  type Cursor,
+  cursorIn,
+  firstCursor,
+  isBelowHorizon,
+  isForeign,
+  placeOf,
+  type Round,
+  settled,
+  textOfCursor,
+} from "./feed-cursor.js";
+import { type Delivery, deliver } from "./feed-page.js";
+import { type FillRequest, PageFiller, readSurvivors } from "./feed-survivors.js";
+
+interface FeedParts {
+  /** The coordinators for the reads of keys, and for those of ranges. */
+  readonly many: CoordinatorParts;
+  readonly lists: CoordinatorParts;
+  readonly everyNode: AskAllParts;
+  readonly ring: Pick<Ring, "features">;
+}
+
+/** The share of the deadline for which a round waits for late nodes. The rest is for the reads. */
+const PATIENCE_SHARE = 0.25;
+/** The share of the deadline that the reads leave, so that a page still has the keys whose reads succeeded. */
+const RESERVE_SHARE = 0.05;
+/** The pause before a node that has not begun its journal of a new feed is asked again. */
+const UNHEARD_PAUSE_MS = 20;
+/** How long an empty page is held back if a node was not read, because its reader will ask again at once. */
+const UNREAD_PAUSE_MS = 100;
+
+const START_AGAIN = "read all keys, and follow the feed from a new cursor that was taken before";
+
+export class Feeds {
+  /** The requests that run or wait, by their numbers. The lowest free number is used again. */
+  private readonly readers: (Reader | undefined)[] = [];
+  /** The requests that may wait are counted apart from the others, so that they never crowd those out. */
+  private readonly counts = { waiting: 0, prompt: 0 };
+  /**
+   * The nodes for which rounds do not wait. A short wait for all nodes would not do instead: while writes go on, a node
+   * that is merely far away would never be read.
+   */
+  private readonly stalled = new Set<NodeId>();
+
+  constructor(private readonly parts: FeedParts) {}
+
+  /** Reads one page; `done` is called exactly once. Returns a function after which the request waits no longer. */
+  read(request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void {
+    const { limits, meter } = this.parts.many;
+    const answer = (outcome: ChangesOutcome) => {
+      const result = "refusal" in outcome ? outcome.refusal.kind : outcome.ok ? "ok" : "failed";
+      meter.count("murmur_feed_pages_total", { result });
+      if (outcome.ok) meter.count("murmur_feed_changes_total", undefined, outcome.changes.length);
+      done(outcome);
+    };
+    const kind = request.waitMs > 0 && request.after !== undefined ? "waiting" : "prompt";
+    const count = (added: number) => {
+      this.counts[kind] += added;
+      meter.gauge("murmur_feed_readers", this.counts.waiting + this.counts.prompt);
+    };
+    if (this.counts[kind] >= limits.feedReadersPendingMax) {
+      const detail = `this node serves ${this.counts[kind]} readers of feeds already (feedReadersPendingMax): ask another node, or let fewer readers share a feed`;
+      answer(refused("too-many-readers", detail));
+      return () => {};
+    }
+    const free = this.readers.indexOf(undefined);
+    const number = free < 0 ? this.readers.length : free;
+    const reader = new Reader(this.parts, this.stalled, request, number, (outcome) => {
+      this.readers[number] = undefined;
+      count(-1);
+      answer(outcome);
+    });
+    this.readers[number] = reader;
+    count(1);
+    reader.begin();
+    return () => reader.waitNoLonger();
+  }
+
+  stop(): void {
+    for (const reader of this.readers) reader?.abort("unavailable", "this node stops: ask another one");
+  }
+}
+
+/** One request for a page. `cursor` always covers exactly `changes`, so the page can be answered after any step. */
+class Reader {
+  private readonly filter: KeyFilter;
+  private changes: readonly FeedChange[] = [];
+  private cursor: Cursor | undefined;
+  private limit: number;
+  private hasMore = false;
+  /** Whether the last round lacked a node that is not down. It may have acknowledged a write that no other node has. */
+  private hasUnreadNode = false;
+  private waitUntilMs: number;
+  /** The time of the present round. */
+  private time: RequestTime;
+  /** Cancels the timer that ends the present round or wait. */
+  private cancelTimer: Cancel | undefined;
+  /** An object that stands for the present wait, so that replies can tell whether they belong to it. */
+  private waiting: object | undefined;
+  private isDone = false;
+
+  constructor(
+    private readonly parts: FeedParts,
+    private readonly stalled: Set<NodeId>,
+    private readonly request: ChangesRequest,
+    private readonly number: number,
+    private readonly done: (outcome: ChangesOutcome) => void,
+  ) {
+    const { key, prefix, waitMs, deadlineMs } = request;
+    this.filter = { prefix: key ?? prefix ?? NO_BYTES, isWholeKey: key !== undefined };
+    this.limit = request.limit;
+    this.waitUntilMs = parts.many.clock.nowMs() + waitMs;
+    this.time = new RequestTime(parts.many.clock, deadlineMs);
+  }
+
+  begin(): void {
+    const { bucket, after } = this.request;
+    this.cursor = after === undefined ? undefined : cursorIn(bucket, after);
+    if (after === undefined || this.cursor !== undefined) return this.beginRound();
+    this.finish(refused("bad-cursor", `this is no cursor of the bucket ${bucket}: pass one on as it was returned`));
+  }
+
+  waitNoLonger(): void {
+    this.waitUntilMs = Number.NEGATIVE_INFINITY;
+    if (this.waiting !== undefined) this.answer();
+  }
+
+  abort(kind: FailureKind, detail: string): void {
+    this.fail(failureBeforeSending(kind, "QUORUM", detail));
+  }
+
+  private beginRound(): void {
+    const { deadlineMs } = this.request;
+    this.waiting = undefined;
+    this.time = new RequestTime(this.parts.many.clock, deadlineMs);
+    this.after(deadlineMs, () => this.abort("timeout", `the changes were not read in ${Math.round(deadlineMs)} ms`));
+    this.ask();
+  }
+
+  private ask(): void {
+    if (this.isDone) return;
+    const { many, everyNode, ring } = this.parts;
+    const { cursor, filter, request } = this;
+    const { bucket, deadlineMs } = request;
+    const feed = ring.features.get(bucket)?.feed?.number;
+    if (feed === undefined) {
+      const detail = `the bucket ${bucket} has no feed: \`murmur bucket set ${bucket} --feed on\` switches it on`;
+      return this.finish(refused("no-feed", detail));
+    }
+    if (cursor !== undefined && cursor.feed !== feed) return this.expire("the feed has been switched off since");
+    // The mark is taken from this node's clock.
+    const refusal = refusalOf(many, { bucket, level: "QUORUM" }, many.stampRefusal());
+    if (refusal !== undefined) return this.fail(refusal);
+    if (cursor?.survivors !== undefined) return this.continueSurvivors(cursor, cursor.survivors);
+    const begunUs = many.entryAges.nowUs();
+    const markUs = cursor?.mark.timeUs ?? begunUs;
+    const itemsMax = cursor === undefined ? 0 : this.limit;
+    request.allowance?.drop();
+    askAll<"journal-read">(
+      everyNode,
+      {
+        requestFor: (node) => {
+          return { kind: "journal-read", feed, place: cursor && placeOf(cursor, node), markUs, filter, itemsMax };
+        },
+        timeoutMs: deadlineMs,
+        patienceMs: deadlineMs * PATIENCE_SHARE,
+        isEnough: () => false,
+        // A first cursor should have a place in each journal.
+        stalled: cursor && this.stalled,
+        allowance: request.allowance,
+      },
+      (all) => this.isDone || this.onReplies(feed, begunUs, all),
+    );
+  }
+
+  private onReplies(feed: number, begunUs: number, all: AllReplies<"journal-read">): void {
+    const { many } = this.parts;
+    const { cursor } = this;
+    const pages = new Map<NodeId, JournalPage>();
+    const missing = new Map(all.missing);
+    for (const [node, reply] of all.replies) {
+      if (reply.status === "gap") return this.expire(`${node} no longer has all entries of its journal since then`);
+      if (reply.status === "read") pages.set(node, reply);
+      else missing.set(node, "has not begun its journal of the feed");
+    }
+    const round = { begunUs, topology: all.topology, nodes: all.nodes, pages };
+    if (cursor === undefined) {
+      // A node raises the horizon when it hears of a feed, which would end a cursor that was taken before.
+      const areUnheard = pages.size < all.replies.size && !this.time.isMostlyOver;
+      if (areUnheard) return void many.clock.after(UNHEARD_PAUSE_MS, () => this.ask());
+      this.cursor = firstCursor(feed, round);
+      return isCutOff(round) ? this.fail(cutOffFailure(round, missing)) : this.answer();
+    }
+    this.hasUnreadNode = [...missing.values()].some((reason) => reason !== IS_DOWN);
+    if (isBelowHorizon(cursor, round, skewMsMax(many.limits) * 1000)) {
+      return this.expire(
+        "disks or members have changed, and the present ones cannot tell all that happened since then",
+      );
+    }
+    if (isForeign(cursor, round)) return this.refuseForeign(round, missing);
+    this.readKeys(cursor, round, isCutOff(round) ? cutOffFailure(round, missing) : undefined);
+  }
+
+  /** The cursor must not move, or it would seem to be of this cluster. But a node that was not read may yet know it. */
+  private refuseForeign(round: Round, missing: ReadonlyMap<NodeId, string>): void {
+    if (isCutOff(round)) this.fail(cutOffFailure(round, missing));
+    else if (this.hasUnreadNode)
+      this.abort("unavailable", `no node that has answered knows this cursor, and ${reasonsIn(missing)}`);
+    else this.expire("it is from another cluster, or all disks have been replaced since");
+  }
+
+  /** `cutOff` is the failure of a round that has no changes, if that may be because most nodes have not answered. */
+  private readKeys(cursor: Cursor, round: Round, cutOff: Failure | undefined): void {
+    const { bucket, hedge, allowance } = this.request;
+    const page = { bucket, limit: this.limit, deadlineMs: this.readingMs, hedge, allowance };
+    deliver(this.parts.many, page, round, (delivery) => {
+      if (this.isDone) return;
+      const failure = delivery.failure ?? cutOff;
+      if (delivery.changed.length > 0 || failure === undefined) {
+        this.onDelivered(cursor, round, delivery);
+      } else if (failure.kind === "too-large" && this.limit > 1) {
+        // The values were too large together, and the first of them was among those left out.
+        this.limit = 1;
+        this.ask();
+      } else this.fail(failure);
+    });
+  }
+
+  private onDelivered(cursor: Cursor, round: Round, { changed, positionsAfter }: Delivery): void {
+    new PageFiller(this.parts.lists, this.fillRequest(), changed, ({ changes, count, survivors }) => {
+      if (this.isDone) return;
+      const positions = positionsAfter(count);
+      this.changes = changes;
+      this.cursor = settled({ ...advanced(cursor, round, positions), survivors });
+      this.hasMore = [...round.pages].some(([node, { head }]) => (positions.get(node) as number) < head);
+      this.parts.many.meter.time("murmur_feed_round_seconds", this.time.elapsedMs);
+      this.goOn(this.cursor, [...round.pages.keys()]);
+    }).fill();
+  }
+
+  /** Reads the next cells of the cleared range with which the page before has ended. */
+  private continueSurvivors(cursor: Cursor, survivors: NonNullable<Cursor["survivors"]>): void {
+    readSurvivors(this.parts.lists, this.fillRequest(), survivors, (outcome) => {
+      if (this.isDone) return;
+      if (!outcome.ok) return this.fail(outcome.failure);
+      this.changes = outcome.cells;
+      this.cursor = settled({ ...cursor, survivors: outcome.rest });
+      // The journals have not been looked at.
+      this.hasMore = true;
+      this.goOn(this.cursor, []);
+    });
+  }
+
+  private fillRequest(): FillRequest {
+    const { bucket, limit, hedge, allowance } = this.request;
+    return { bucket, limit, hedge, allowance, time: new RequestTime(this.parts.many.clock, this.readingMs) };
+  }
+
+  /** After a round: answers, begins the next one, or waits until one of these nodes has entries. */
+  private goOn(cursor: Cursor, nodes: readonly NodeId[]): void {
+    const { many, everyNode } = this.parts;
+    const leftMs = this.waitUntilMs - many.clock.nowMs();
+    if (this.changes.length > 0) return this.answer();
+    if (leftMs <= 0) {
+      if (this.hasMore || !this.hasUnreadNode) return this.answer();
+      return this.after(Math.min(UNREAD_PAUSE_MS, this.readingMs), () => this.answer());
+    }
+    const waiting = {};
+    this.waiting = waiting;
+    // Rounds go on without entries too: they move the mark, and find nodes that have come back.
+    const holdMs = this.hasMore ? 0 : Math.min(leftMs, HOLD_MS_MAX);
+    this.after(holdMs, () => (holdMs < leftMs ? this.beginRound() : this.answer()));
+    for (const node of this.hasMore ? [] : nodes) {
+      const position = placeOf(cursor, node)?.position ?? 0;
+      const { filter, number: reader } = this;
+      const wait = { kind: "journal-wait", feed: cursor.feed, position, filter, reader, holdMs } as const;
+      everyNode.rpc.call(node, wait, holdMs + many.limits.requestDeadlineMs, (reply) => {
+        if (this.waiting === waiting && reply?.kind === "journal-wait-reply" && reply.hasEntries) this.beginRound();
+      });
+    }
+  }
+
+  private get readingMs(): number {
+    return Math.max(1, this.time.remainingMs - this.request.deadlineMs * RESERVE_SHARE);
+  }
+
+  private after(delayMs: number, fn: () => void): void {
+    this.cancelTimer?.();
+    this.cancelTimer = this.parts.many.clock.after(delayMs, fn);
+  }
+
+  private answer(): void {
+    const { changes } = this;
+    const cursor = this.cursor as Cursor;
+    const next = textOfCursor(this.request.bucket, cursor);
+    const hasMore = this.hasMore || this.hasUnreadNode || cursor.survivors !== undefined;
+    this.finish({ ok: true, changes, next, markMs: Math.floor(cursor.mark.timeUs / 1000), hasMore });
+  }
+
+  private fail(failure: Failure): void {
+    this.finish({ ok: false, failure });
+  }
+
+  private expire(reason: string): void {
+    this.finish(refused("cursor-expired", `this cursor has expired, because ${reason}: ${START_AGAIN}`));
+  }
+
+  private finish(outcome: ChangesOutcome): void {
+    if (this.isDone) return;
+    this.isDone = true;
+    this.waiting = undefined;
+    this.cancelTimer?.();
+    this.done(outcome);
+  }
+}
+
+function refused(kind: ChangesRefusal["refusal"]["kind"], detail: string): ChangesRefusal {
+  return { ok: false, refusal: { kind, detail } };
+}
+
+/** Whether so few nodes have answered that the others may go on taking writes without them. */
+function isCutOff({ pages, nodes }: Round): boolean {
+  return 2 * pages.size <= nodes.length;
+}
+
+function reasonsIn(missing: ReadonlyMap<NodeId, string>): string {
+  return [...missing].map(([node, reason]) => `${node} ${reason}`).join(", ");
+}
+
+function cutOffFailure({ pages, nodes }: Round, missing: ReadonlyMap<NodeId, string>): Failure {
+  const detail = `a feed needs more than half of the ${nodes.length} nodes, but ${reasonsIn(missing)}`;
+  return failureBeforeSending("unavailable", "QUORUM", detail, {
+    required: (nodes.length >> 1) + 1,
+    alive: pages.size,
+  });
+}

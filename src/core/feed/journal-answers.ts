@@ -1,0 +1,208 @@
+/**
+ * What a node answers to the readers of its journals: the next entries with the present state of their rows, and the
+ * news that there are entries. It keeps nothing about a reader, apart from a request that it holds for up to a second.
+ */
+
+import { bytesToMapKey, equalBytes } from "../../util/bytes.js";
+import { tokenOf } from "../../util/hash.js";
+import type { Limits } from "../config/limits.js";
+import { type Cancel, type NodeId, StorageDamage, type World } from "../ports.js";
+import { skewMsMax } from "../replica/entry-age.js";
+import type { FeedHorizon } from "../replica/horizon.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import type { Readiness } from "../replica/readiness.js";
+import type { Replica } from "../replica/replica.js";
+import { encodeRow, orderedToken } from "../replica/rows.js";
+import type { Ring } from "../ring/ring.js";
+import { HOLD_MS_MAX, type JournalItem, type KeyFilter } from "../rpc/feed-messages.js";
+import type { MessageOf } from "../rpc/messages.js";
+import { entryIn, type Journal, type JournalEntry } from "./journal.js";
+import type { Journals } from "./journals.js";
+
+interface JournalAnswersParts {
+  readonly world: Pick<World, "storage" | "clock" | "meter">;
+  readonly limits: Limits;
+  readonly ring: Pick<Ring, "placementOf">;
+  readonly journals: Pick<Journals, "numbered">;
+  readonly replica: Pick<Replica, "read">;
+  readonly readiness: Pick<Readiness, "rebuilding">;
+  readonly hybridClock: Pick<HybridClock, "actor">;
+  readonly horizon: Pick<FeedHorizon, "timeUs">;
+}
+
+type JournalRead = MessageOf<"journal-read">;
+type JournalReply = MessageOf<"journal-reply">;
+
+/** Where a search begins. `isExact` says that the position is that of an entry, and not only a time. */
+interface Start {
+  readonly position: number;
+  readonly isExact: boolean;
+}
+
+/** The wanted entries of a part of a journal, and the position of the last entry of that part. */
+interface Found {
+  readonly entries: readonly JournalEntry[];
+  readonly reached: number;
+}
+
+interface Waiter {
+  readonly feed: number;
+  readonly filter: KeyFilter;
+  readonly cancel: Cancel;
+  readonly reply: (reply: MessageOf<"journal-wait-reply">) => void;
+}
+
+/** Entries are scanned in pieces of this many, because most searches need far fewer than they may look at. */
+const PIECE_ROWS = 128;
+
+export class JournalAnswers {
+  /** The requests that are held, by their coordinator and the number of the reader there. */
+  private readonly waiters = new Map<string, Waiter>();
+  private isStopped = false;
+
+  constructor(private readonly parts: JournalAnswersParts) {}
+
+  read(request: JournalRead, reply: (reply: JournalReply) => void, mayReadAhead = true): void {
+    const { journals, world, hybridClock, horizon, readiness } = this.parts;
+    const journal = journals.numbered(request.feed);
+    if (journal === undefined || journal.isBeginning) return reply({ kind: "journal-reply", status: "no-feed" });
+    const found =
+      request.itemsMax === 0 ? { entries: [], reached: journal.durable.position } : this.next(journal, request);
+    if (found === undefined) return reply({ kind: "journal-reply", status: "gap" });
+    const rows = found.entries.map((entry) => this.rowOf(journal, entry));
+    const readAgain = () => this.isStopped || this.read(request, reply, false);
+    if (mayReadAhead && world.storage.readAhead?.(rows, readAgain) === true) return;
+    const items = this.itemsOf(found.entries, rows);
+    reply({
+      kind: "journal-reply",
+      status: "read",
+      incarnation: hybridClock.actor,
+      head: journal.durable.position,
+      reached: found.entries[items.length]?.before ?? found.reached,
+      horizonUs: horizon.timeUs,
+      isReady: readiness.rebuilding === 0,
+      items,
+    });
+  }
+
+  wait(from: NodeId, request: MessageOf<"journal-wait">, reply: Waiter["reply"]): void {
+    const { journals, world } = this.parts;
+    const { feed, position, filter, reader, holdMs } = request;
+    const name = `${reader} ${from}`;
+    this.release(name, false);
+    const journal = journals.numbered(feed);
+    if (journal !== undefined && journal.durable.position > position) {
+      const found = this.search(journal, { position, isExact: true }, 1, ({ key }) => matches(filter, key));
+      const hasEntries = found === undefined || found.entries.length > 0 || found.reached < journal.durable.position;
+      if (hasEntries) return reply({ kind: "journal-wait-reply", hasEntries });
+    }
+    const cancel = world.clock.after(Math.min(holdMs, HOLD_MS_MAX), () => this.release(name, false));
+    this.waiters.set(name, { feed, filter, cancel, reply });
+  }
+
+  /** An entry about this key has become durable. */
+  onEntry(feed: number, key: Uint8Array): void {
+    if (this.waiters.size === 0) return;
+    for (const [name, waiter] of this.waiters) {
+      if (waiter.feed === feed && matches(waiter.filter, key)) this.release(name, true);
+    }
+  }
+
+  stop(): void {
+    this.isStopped = true;
+    for (const name of this.waiters.keys()) this.release(name, false);
+  }
+
+  private release(name: string, hasEntries: boolean): void {
+    const waiter = this.waiters.get(name);
+    if (waiter === undefined) return;
+    this.waiters.delete(name);
+    waiter.cancel();
+    waiter.reply({ kind: "journal-wait-reply", hasEntries });
+  }
+
+  /**
+   * The next entries for a reader. One that does not know this incarnation begins at its mark, or at its former place if
+   * that is earlier: after the clock was set back, new entries lie before the mark, but still behind that place.
+   *
+   * A write reaches a disk within `carrierAgeMaxMs`, or never. So the reader has had a value that is older than its mark
+   * by that time, and a new disk or member need not repeat it.
+   */
+  private next(journal: Journal, { place, markUs, filter, itemsMax }: JournalRead): Found | undefined {
+    const { limits, hybridClock } = this.parts;
+    const sinceUs = Math.max(0, markUs - skewMsMax(limits) * 1000);
+    const isKnown = place !== undefined && place.incarnation === hybridClock.actor;
+    const start = isKnown
+      ? { position: place.position, isExact: true }
+      : { position: Math.min(sinceUs, place?.position ?? sinceUs), isExact: false };
+    const deliveredUs = sinceUs - (limits.carrierAgeMaxMs + skewMsMax(limits)) * 1000;
+    const isWanted = ({ key, copiedUs }: JournalEntry) =>
+      (copiedUs === undefined || copiedUs >= deliveredUs) && matches(filter, key);
+    return this.search(journal, start, itemsMax, isWanted);
+  }
+
+  /** Looks for wanted entries, as far as one turn may. Returns undefined if entries are missing right behind `start`. */
+  private search(
+    journal: Journal,
+    start: Start,
+    entriesMax: number,
+    isWanted: (entry: JournalEntry) => boolean,
+  ): Found | undefined {
+    const { limits, world } = this.parts;
+    const entries: JournalEntry[] = [];
+    let reached: number | undefined;
+    const follows = (before: number) => {
+      if (reached !== undefined) return before === reached;
+      return start.isExact ? before === start.position : before <= start.position;
+    };
+    let scanned = 0;
+    try {
+      for (let isAtEnd = false; !isAtEnd && scanned < limits.scanRowsMax && entries.length < entriesMax; ) {
+        const rows = journal.rowsAfter(reached ?? start.position, Math.min(PIECE_ROWS, limits.scanRowsMax));
+        isAtEnd = rows.length < Math.min(PIECE_ROWS, limits.scanRowsMax);
+        for (const row of rows) {
+          if (entries.length >= entriesMax) break;
+          const entry = entryIn(row);
+          if (!follows(entry.before)) throw new StorageDamage("entries of a journal are missing");
+          scanned++;
+          reached = entry.position;
+          if (isWanted(entry)) entries.push(entry);
+        }
+      }
+      if (reached === undefined && follows(journal.durable.position)) reached = journal.durable.position;
+    } catch (error) {
+      // The entries before the gap are delivered first. The next search begins at the gap.
+      if (!(error instanceof StorageDamage)) throw error;
+    }
+    world.meter.count("murmur_feed_entries_read_total", undefined, scanned);
+    return reached === undefined ? undefined : { entries, reached };
+  }
+
+  /** The items for the first entries, as many as fit into a message with the states of their rows. */
+  private itemsOf(entries: readonly JournalEntry[], rows: readonly Uint8Array[]): JournalItem[] {
+    const { replica, limits } = this.parts;
+    const items: JournalItem[] = [];
+    const sent = new Set<string>();
+    let bytes = 0;
+    for (const [index, { position, before, key, sort, cleared }] of entries.entries()) {
+      if (bytes >= limits.syncBatchBytesMax) break;
+      const row = rows[index] as Uint8Array;
+      const name = bytesToMapKey(row);
+      const present = sent.has(name) ? undefined : replica.read([row])[0];
+      sent.add(name);
+      bytes += row.length + (present?.state?.length ?? 0);
+      items.push({ position, before, key, sort, cleared, present });
+    }
+    return items;
+  }
+
+  private rowOf({ bucket }: Journal, { key, sort }: JournalEntry): Uint8Array {
+    const placement = this.parts.ring.placementOf(bucket);
+    return encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
+  }
+}
+
+function matches({ prefix, isWholeKey }: KeyFilter, key: Uint8Array): boolean {
+  if (isWholeKey) return equalBytes(prefix, key);
+  return prefix.length === 0 || equalBytes(prefix, key.subarray(0, prefix.length));
+}

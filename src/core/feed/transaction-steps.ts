@@ -1,0 +1,28 @@
+/**
+ * Tells the steps of transactions that change no value from other writes of a record: locks, bars and clearings. A feed
+ * would otherwise report keys that were only checked, and the new keys of a refused transaction as deleted.
+ */
+
+import { abilitiesToRead, agreed, NO_VERSION } from "../crdt/agreed.js";
+import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import type { Storage } from "../ports.js";
+import { isUnusable } from "../replica/damage.js";
+import type { RecordChange } from "../replica/derived.js";
+import { stateOfRecord } from "../replica/rows.js";
+
+/** Whether a write concerns a transaction, and has the version that its row has already. */
+export function isOnlyTransactionStep(storage: Pick<Storage, "latest">, change: RecordChange): boolean {
+  const { row, after } = change;
+  if (after === undefined || !abilitiesToRead(after, 0).includes("transactions")) return false;
+  try {
+    const record = storage.latest(row);
+    return compareStamps(versionIn(after), versionIn(record && stateOfRecord(row, record))) === 0;
+  } catch (error) {
+    if (isUnusable(error)) return false;
+    throw error;
+  }
+}
+
+function versionIn(state: Uint8Array | undefined): Stamp {
+  return (state && agreed.decode(state)?.version) ?? NO_VERSION;
+}

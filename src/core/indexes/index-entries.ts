@@ -1,0 +1,233 @@
+/**
+ * The entries of secondary indexes. They lie beside the rows of a replica, and change in the same commit.
+ *
+ *     storage key | 7 | the index's number | term | row |       record | digest | expiry, if there is one |
+ *
+ * Term and row together are the entry's *place*, which is the same at every node. A row has one entry for each term of
+ * its values: of all its siblings, and in an agreed bucket also of the state that is only accepted, because a client may
+ * have been told that this one is written.
+ */
+
+import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
+import { type IndexField, parseFields } from "../config/index-definition.js";
+import { type Agreed, agreed } from "../crdt/agreed.js";
+import { register } from "../crdt/register.js";
+import type { AnyLattice } from "../crdt/registry.js";
+import { siblings } from "../crdt/siblings.js";
+import { waitingContentOf } from "../crdt/slot.js";
+import type { Row, World, Write } from "../ports.js";
+import { agreementKeyOf } from "../replica/acceptor.js";
+import { unlessDamaged } from "../replica/damage.js";
+import { type Deriver, type RecordChange, stateInRecord } from "../replica/derived.js";
+import { bucketOfRow, encodeRecord, isRow, isSoundRecord, SPACE, stateOfRecord } from "../replica/rows.js";
+import { jsonOfContent, type NoTerm, termLength, termOf } from "./terms.js";
+
+/** The storage keys of all indexes; `to` is the first key behind them. */
+export const ALL_INDEXES = { from: Uint8Array.of(SPACE.indexes), to: Uint8Array.of(SPACE.indexes + 1) };
+
+/** The bytes of an entry's key before its place. */
+export const PLACE_OFFSET = 5;
+const EXPIRY_BYTES = 8;
+
+/** An index that is in effect, in the form in which a node works with it. */
+export interface KeptIndex extends Index {
+  readonly bucket: string;
+  readonly parsedFields: readonly IndexField[];
+}
+
+/** A stored value, parsed once for all indexes of its bucket. */
+export interface Value {
+  readonly json: unknown;
+  /** The size of the value. */
+  readonly bytes: number;
+  /** When the value expires, in milliseconds since 1970. It is infinite if the value never does. */
+  readonly expiresAtMs: number;
+}
+
+interface Term {
+  readonly bytes: Uint8Array;
+  /** When the last value with this term expires. */
+  expiresAtMs: number;
+}
+
+interface IndexEntriesParts {
+  readonly world: Pick<World, "storage" | "meter">;
+  readonly ring: { readonly features: Features };
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  /** The index may have an entry that no value has. Returns the writes that remember this over a restart. */
+  readonly onDoubt: (index: KeptIndex) => readonly Write[];
+}
+
+const NONE: readonly never[] = [];
+/** The types whose values have entries. An index may meet another, because cluster.yaml can change an empty bucket's type. */
+const INDEXED_TAGS: readonly number[] = [register.tag, siblings.tag, agreed.tag];
+
+export class IndexEntries implements Deriver {
+  private features = NO_FEATURES;
+  private byBucket = new Map<string, readonly KeptIndex[]>();
+
+  constructor(private readonly parts: IndexEntriesParts) {}
+
+  /** All indexes that are in effect. */
+  get all(): KeptIndex[] {
+    return [...this.parts.ring.features.keys()].flatMap((bucket) => this.indexesOf(bucket));
+  }
+
+  indexesOf(bucket: string): readonly KeptIndex[] {
+    const { features } = this.parts.ring;
+    if (features.size === 0) return NONE;
+    if (features !== this.features) {
+      const kept = (name: string) => (index: Index) => ({
+        ...index,
+        bucket: name,
+        parsedFields: parseFields(index.fields),
+      });
+      this.byBucket = new Map([...features].map(([name, { indexes }]) => [name, indexes.map(kept(name))]));
+      this.features = features;
+    }
+    return this.byBucket.get(bucket) ?? NONE;
+  }
+
+  concerns(bucket: string): boolean {
+    return this.indexesOf(bucket).length > 0 && INDEXED_TAGS.includes(this.parts.latticeOf(bucket).tag);
+  }
+
+  isAgreed(bucket: string): boolean {
+    return this.parts.latticeOf(bucket).tag === agreed.tag;
+  }
+
+  derive(change: RecordChange, batch: Write[]): void {
+    const { row, bucket, isAccepted } = change;
+    if (!isRow(row)) return;
+    const lattice = this.parts.latticeOf(bucket);
+    const newValues = valuesIn(lattice, change.after);
+    const oldValues = valuesIn(lattice, change.before());
+    const otherValues = lattice.tag === agreed.tag ? this.valuesBeside(change) : NONE;
+    for (const index of this.indexesOf(bucket)) {
+      const reasons: NoTerm[] = [];
+      const newTerms = termsOf(index, newValues, reasons);
+      if (!isAccepted) for (const reason of reasons) this.onNoTerm(index, reason);
+      const oldTerms = termsOf(index, oldValues);
+      for (const term of newTerms) {
+        if (termIn(oldTerms, term)?.expiresAtMs === term.expiresAtMs) continue;
+        const entry = entryOf(index, term, row);
+        // The row has been given its room already. The claim makes later rows find that much less.
+        if (oldTerms.length < newTerms.length)
+          this.parts.world.storage.claimRoom(entry.key.length + entry.value.length);
+        batch.push(entry);
+      }
+      // Nobody knows which entries are to go if a record cannot be read. One too many makes no answer wrong.
+      if (change.isBeforeDamaged || otherValues === undefined) {
+        batch.push(...this.parts.onDoubt(index));
+        continue;
+      }
+      const kept = otherValues.length === 0 ? newTerms : [...newTerms, ...termsOf(index, otherValues)];
+      for (const term of oldTerms) {
+        if (termIn(kept, term) === undefined)
+          batch.push({ key: keyAt(index.number, term.bytes, row), value: undefined });
+      }
+    }
+  }
+
+  onCommitted(): void {
+    // Entries are only on the disk, so a failed commit leaves nothing to take back.
+  }
+
+  /** The latest values of a row, and those that are only accepted. Throws StorageDamage. */
+  valuesOf(row: Uint8Array): { readonly stored: readonly Value[]; readonly accepted: readonly Value[] } {
+    const isAgreed = this.isAgreed(bucketOfRow(row));
+    return { stored: this.latestValues(row), accepted: isAgreed ? this.latestValues(agreementKeyOf(row)) : NONE };
+  }
+
+  /** The values in the other record of an agreed cell, or undefined if it cannot be read. */
+  private valuesBeside({ row, isAccepted }: RecordChange): readonly Value[] | undefined {
+    return unlessDamaged(() => this.latestValues(isAccepted ? row : agreementKeyOf(row)), undefined);
+  }
+
+  /** Throws StorageDamage. An acceptor's record with a wrong checksum counts as empty, since nothing ever repairs it. */
+  private latestValues(key: Uint8Array): readonly Value[] {
+    const record = this.parts.world.storage.latest(key);
+    if (record === undefined || (key[0] === SPACE.agreements && !isSoundRecord(key, record))) return NONE;
+    return valuesIn(this.parts.latticeOf(bucketOfRow(key)), stateInRecord(key, record));
+  }
+
+  private onNoTerm({ bucket, name }: KeptIndex, reason: NoTerm): void {
+    this.parts.world.meter.count("murmur_unindexed_values_total", { bucket, index: name, reason });
+  }
+}
+
+/** All values of an encoded state, also the expired ones: the entries must not depend on a clock. */
+function valuesIn(lattice: AnyLattice, state: Uint8Array | undefined): readonly Value[] {
+  if (state === undefined || !INDEXED_TAGS.includes(lattice.tag)) return NONE;
+  try {
+    const decoded = lattice.decode(state);
+    const { contents } = lattice.view(decoded, Number.NEGATIVE_INFINITY);
+    // A value that waits in a lock may be committed already. The query's read of the key tells.
+    const waiting = lattice.tag === agreed.tag ? waitingContentOf((decoded as Agreed).slot) : undefined;
+    return (waiting === undefined ? contents : [...contents, waiting]).map((content) => {
+      // The entry of an agreed value stays until the owners have agreed on its expiry, which deletes the value.
+      const expiresAtMs = (lattice.tag === agreed.tag ? undefined : content.expiresAtMs) ?? Number.POSITIVE_INFINITY;
+      return { json: jsonOfContent(content), bytes: content.value.length, expiresAtMs };
+    });
+  } catch (error) {
+    if (!(error instanceof MalformedBytes)) throw error;
+    return NONE;
+  }
+}
+
+/** The terms of these values, each once. For each value that has none, the reason is added to `reasons`. */
+function termsOf(index: KeptIndex, values: readonly Value[], reasons?: NoTerm[]): Term[] {
+  const terms: Term[] = [];
+  for (const { json, expiresAtMs } of values) {
+    const bytes = termOf(index.parsedFields, json);
+    if (typeof bytes === "string") {
+      reasons?.push(bytes);
+      continue;
+    }
+    const term = { bytes, expiresAtMs };
+    const known = termIn(terms, term);
+    if (known === undefined) terms.push(term);
+    else known.expiresAtMs = Math.max(known.expiresAtMs, expiresAtMs);
+  }
+  return terms;
+}
+
+function termIn(terms: readonly Term[], { bytes }: Term): Term | undefined {
+  return terms.find((term) => equalBytes(term.bytes, bytes));
+}
+
+/** The entries that a row with these values must have. */
+export function entriesOf(index: KeptIndex, row: Uint8Array, values: readonly Value[]): Row[] {
+  return termsOf(index, values).map((term) => entryOf(index, term, row));
+}
+
+function entryOf({ number }: KeptIndex, { bytes, expiresAtMs }: Term, row: Uint8Array): Row {
+  const key = keyAt(number, bytes, row);
+  // A record is never empty, so an entry that does not expire has one byte.
+  const expiry = Number.isFinite(expiresAtMs) ? new Writer(EXPIRY_BYTES).u53(expiresAtMs).finish() : NEVER;
+  return { key, value: encodeRecord(key, expiry) };
+}
+
+const NEVER = Uint8Array.of(0);
+
+/** When an entry expires, in milliseconds since 1970. Throws StorageDamage if it is not the one that was written. */
+export function expiryOfEntry({ key, value }: Row): number {
+  const expiry = stateOfRecord(key, value);
+  return expiry.length === EXPIRY_BYTES ? new Reader(expiry).u53() : Number.POSITIVE_INFINITY;
+}
+
+/** The storage key of a place in an index. Without a place, it is the key of the index's progress (index-walk.ts). */
+export function keyAt(number: number, start = NO_BYTES, rest = NO_BYTES): Uint8Array {
+  const writer = new Writer(PLACE_OFFSET + start.length + rest.length).u8(SPACE.indexes).u32(number);
+  return writer.raw(start).raw(rest).finish();
+}
+
+/** The row in an untrusted place; undefined unless it is a place of an index of this bucket with these fields. */
+export function rowOfPlace(
+  { bucket, parsedFields }: Pick<KeptIndex, "bucket" | "parsedFields">,
+  place: Uint8Array,
+): Uint8Array | undefined {
+  const row = place.subarray(termLength(parsedFields, place) ?? place.length);
+  return isRow(row) && bucketOfRow(row) === bucket ? row : undefined;
+}

@@ -1,0 +1,100 @@
+/**
+ * One replica's page of a secondary index: its durable entries from a place on, each with the state of its row. Mostly
+ * the states of several replicas are equal, and then the coordinator need not read the rows (core/indexes/find.ts).
+ */
+
+import { compareBytes, setBit } from "../../util/bytes.js";
+import { agreed } from "../crdt/agreed.js";
+import { type Read, StorageDamage } from "../ports.js";
+import type { Replica, ReplicaParts } from "../replica/replica.js";
+import { positionAfter } from "../replica/rows.js";
+import type { Ring } from "../ring/ring.js";
+import type { Hit, IndexPage } from "../rpc/index-messages.js";
+import type { MessageOf } from "../rpc/messages.js";
+import { expiryOfEntry, type IndexEntries, type KeptIndex, keyAt, PLACE_OFFSET, rowOfPlace } from "./index-entries.js";
+
+type Find = MessageOf<"find">;
+
+interface IndexPagesParts extends Pick<ReplicaParts, "world" | "limits" | "readiness" | "latticeOf"> {
+  readonly indexEntries: Pick<IndexEntries, "indexesOf">;
+  readonly replica: Pick<Replica, "readWithoutWaiting">;
+  readonly ring: Ring;
+  readonly isBuilt: (index: KeptIndex) => boolean;
+  /** Whether this store has all states that it has ever accepted in agreed buckets. */
+  readonly hasAllAccepted: () => boolean;
+  readonly onDamaged: (index: KeptIndex) => void;
+}
+
+export class IndexPages {
+  constructor(private readonly parts: IndexPagesParts) {}
+
+  find(request: Find): MessageOf<"find-reply"> {
+    const { indexEntries, latticeOf, isBuilt, hasAllAccepted, onDamaged } = this.parts;
+    const index = indexEntries.indexesOf(request.bucket).find(({ number }) => number === request.index);
+    if (index === undefined || !isBuilt(index)) return { kind: "find-reply", status: "building" };
+    const isAgreed = latticeOf(index.bucket).tag === agreed.tag;
+    if (isAgreed && !hasAllAccepted()) return { kind: "find-reply", status: "unable" };
+    try {
+      // The row of an agreed key may be behind its accepted state, so only a read can tell its value.
+      const { hits, last, entriesSeen } = this.read(index, request, !isAgreed);
+      return { kind: "find-reply", status: "ok", ready: this.readyPartitions(request), hits, last, entriesSeen };
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      onDamaged(index);
+      return { kind: "find-reply", status: "unable" };
+    }
+  }
+
+  /** Reads until the page has its hits or its bytes, or `scanRowsMax` entries are read. Throws StorageDamage. */
+  private read(index: KeptIndex, request: Find, withStates: boolean): Omit<IndexPage, "status" | "ready"> {
+    const { world, limits, replica } = this.parts;
+    let { from, to, rowsMax, order } = firstScanOf(request, limits.scanRowsMax);
+    const hits: Hit[] = [];
+    let last: Uint8Array | undefined;
+    let entriesSeen = 0;
+    let bytes = 0;
+    for (; compareBytes(from, to) < 0; rowsMax = Math.min(2 * rowsMax, limits.scanRowsMax)) {
+      const entries = world.storage.scan(from, to, rowsMax, undefined, order);
+      for (const entry of entries) {
+        const isFull = hits.length >= request.hitsMax || bytes >= limits.rangeBytesMax;
+        if (last !== undefined && (isFull || entriesSeen >= limits.scanRowsMax)) return { hits, last, entriesSeen };
+        entriesSeen++;
+        last = entry.key.subarray(PLACE_OFFSET);
+        if (expiryOfEntry(entry) <= request.nowMs) continue;
+        const row = rowOfPlace(index, last);
+        if (row === undefined) throw new StorageDamage("an entry of an index names no row of its bucket");
+        const state = withStates ? replica.readWithoutWaiting(row)?.state : undefined;
+        bytes += last.length + (state?.length ?? 0);
+        hits.push({ place: last, state });
+      }
+      const end = entries[rowsMax - 1]?.key;
+      if (end === undefined) break;
+      if (request.isReverse) to = end;
+      else from = positionAfter(end);
+    }
+    return { hits, last: undefined, entriesSeen };
+  }
+
+  private readyPartitions({ bucket, step }: Find): Uint8Array | undefined {
+    const { ring, readiness } = this.parts;
+    if (readiness.rebuilding === 0 && step === ring.step) return undefined;
+    const placement = ring.placementOf(bucket);
+    const bits = new Uint8Array(Math.ceil(ring.partitions / 8));
+    for (const partition of ring.ownedBy(ring.self, placement)) {
+      if (readiness.isReady(placement, partition)) setBit(bits, partition);
+    }
+    return bits;
+  }
+}
+
+/** The first scan of a page. It reads one entry more than the page takes, which shows whether more follow. */
+export function firstScanOf(request: Find, scanRowsMax: number): Required<Exclude<Read, Uint8Array>> {
+  return {
+    // The key without a place is no entry.
+    from: keyAt(request.index, request.from.length === 0 ? Uint8Array.of(0) : request.from),
+    to: keyAt(request.index, request.to),
+    rowsMax: Math.min(request.hitsMax + 1, scanRowsMax),
+    bytesMax: Number.POSITIVE_INFINITY,
+    order: request.isReverse ? "descending" : "ascending",
+  };
+}

@@ -1,0 +1,165 @@
+/**
+ * One slice of the walk over an index (index-walk.ts): compares entries and rows, and returns the writes that mend them.
+ *
+ * The walk first reads the entries, to find those that no value has. Then it reads the rows, and before them the
+ * acceptor's records if the bucket is agreed, to find the entries that are missing.
+ *
+ * A scan returns durable records only, so each one is read again in the latest
+ * view, which the writes will follow.
+ */
+
+import { equalBytes, wordAt } from "../../util/bytes.js";
+import { type Read, type Row, StorageDamage, type Write } from "../ports.js";
+import type { SyncParts } from "../repair/blocks.js";
+import { isPossibleRow } from "../repair/scrub.js";
+import { ALL_AGREEMENTS, rowOfAgreementKey } from "../replica/acceptor.js";
+import { bucketOfRow, positionAfter, rowBounds, SPACE, TOKEN_MAX, TOKEN_OFFSET } from "../replica/rows.js";
+import { readSlice } from "../replica/slice.js";
+import {
+  entriesOf,
+  type IndexEntries,
+  type KeptIndex,
+  keyAt,
+  PLACE_OFFSET,
+  rowOfPlace,
+  type Value,
+} from "./index-entries.js";
+import { termOf } from "./terms.js";
+
+export interface SliceParts extends Pick<SyncParts, "storage" | "limits" | "ring" | "onDisorder"> {
+  readonly hybridClock: { nowMs(): number };
+  readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf">;
+  readonly onDamaged: (row: Uint8Array) => void;
+}
+
+/** The values that a walk has met in rows. Expired ones do not count. */
+export interface ValueCounts {
+  indexed: number;
+  unindexed: number;
+  /** The first row with a value that has no entry. */
+  example: Uint8Array | undefined;
+}
+
+/** A slice has fewer rows than other scans, because each of them is parsed, and may cause a write. */
+const SLICE_ROWS_MAX = 256;
+
+/** Where the walk over an index begins. */
+export function startOf({ number }: KeptIndex): Uint8Array {
+  return positionAfter(keyAt(number));
+}
+
+/** The share of the rows that lies before a position of the walk. */
+export function shareBefore(position: Uint8Array): number {
+  return position[0] === SPACE.rows ? wordAt(position, TOKEN_OFFSET) / 2 ** 32 : 0;
+}
+
+export class IndexSlice {
+  readonly writes: Write[] = [];
+  /** Whether a record could not be read, so that entries of this slice may still be wrong. */
+  hasDamage = false;
+  /** How many records the slice has compared. */
+  records = 0;
+  /** The scan that the slice makes. */
+  readonly scan: Exclude<Read, Uint8Array>;
+  /** Where the walk goes on if nothing is left in this space of the store. */
+  private readonly nextSpace: Uint8Array | undefined;
+
+  /** The slice adds its values to `counts`. */
+  constructor(
+    private readonly parts: SliceParts,
+    private readonly index: KeptIndex,
+    from: Uint8Array,
+    readonly counts: ValueCounts,
+  ) {
+    const { limits, ring, indexEntries } = parts;
+    const rows = rowBounds(ring.placementOf(index.bucket), 0n, TOKEN_MAX);
+    const size = { rowsMax: Math.min(limits.scanRowsMax, SLICE_ROWS_MAX), bytesMax: limits.scrubBytesMax };
+    if (from[0] === SPACE.indexes) {
+      // Any key of the index is read, because a damaged one may lie behind all places.
+      this.scan = { from, to: keyAt(index.number + 1), ...size };
+      this.nextSpace = indexEntries.isAgreed(index.bucket) ? ALL_AGREEMENTS.from : rows.from;
+    } else if (from[0] === SPACE.agreements) {
+      this.scan = { from, to: ALL_AGREEMENTS.to, ...size };
+      this.nextSpace = rows.from;
+    } else this.scan = { from, to: rows.to, ...size };
+  }
+
+  /** Compares the slice. Returns where the next one begins, or undefined at the end of the walk. */
+  compare(): Uint8Array | undefined {
+    const { storage, onDisorder } = this.parts;
+    const { from, to, rowsMax, bytesMax } = this.scan;
+    if (from[0] === SPACE.rows) {
+      const { rows, next, gapFrom } = readSlice(storage, from, to, this.scan);
+      this.records = rows.length;
+      this.hasDamage = gapFrom !== undefined;
+      for (const { key } of rows) this.addMissing(key, true);
+      return next;
+    }
+    try {
+      const records = storage.scan(from, to, rowsMax, bytesMax);
+      let bytes = 0;
+      for (const record of records) {
+        this.records++;
+        if (from[0] === SPACE.indexes) bytes += this.dropIfSurplus(record);
+        else this.addMissing(rowOfAgreementKey(record.key), false);
+        if (bytes >= bytesMax || record === records.at(-1)) return positionAfter(record.key);
+      }
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      // No peer can name these records, so only a new store gets rid of them.
+      this.hasDamage = true;
+      onDisorder();
+    }
+    return this.nextSpace;
+  }
+
+  /** Returns the bytes of the values that it has read. */
+  private dropIfSurplus({ key }: Row): number {
+    const { indexEntries, storage } = this.parts;
+    const row = rowOfPlace(this.index, key.subarray(PLACE_OFFSET));
+    try {
+      const { stored, accepted } = row === undefined ? NO_VALUES : indexEntries.valuesOf(row);
+      const values = [...stored, ...accepted];
+      const isNeeded = row !== undefined && entriesOf(this.index, row, values).some((own) => equalBytes(own.key, key));
+      if (!isNeeded && storage.latest(key) !== undefined) this.writes.push({ key, value: undefined });
+      return values.reduce((sum, { bytes }) => sum + bytes, 0);
+    } catch (error) {
+      this.onUnreadable(row, error);
+      return 0;
+    }
+  }
+
+  private addMissing(row: Uint8Array, isCounted: boolean): void {
+    const { indexEntries, storage } = this.parts;
+    if (bucketOfRow(row) !== this.index.bucket) return;
+    try {
+      const { stored, accepted } = indexEntries.valuesOf(row);
+      for (const entry of entriesOf(this.index, row, [...stored, ...accepted])) {
+        const present = storage.latest(entry.key);
+        if (present === undefined || !equalBytes(present, entry.value)) this.writes.push(entry);
+      }
+      if (isCounted) this.count(row, stored);
+    } catch (error) {
+      this.onUnreadable(row, error);
+    }
+  }
+
+  private count(row: Uint8Array, values: readonly Value[]): void {
+    const { counts } = this;
+    for (const { json, expiresAtMs } of values) {
+      if (expiresAtMs <= this.parts.hybridClock.nowMs()) continue;
+      if (typeof termOf(this.index.parsedFields, json) !== "string") counts.indexed++;
+      else if (counts.unindexed++ === 0) counts.example = Uint8Array.from(row);
+    }
+  }
+
+  private onUnreadable(row: Uint8Array | undefined, error: unknown): void {
+    if (!(error instanceof StorageDamage)) throw error;
+    // No query can find a stray, and the scrubber deletes it.
+    if (row !== undefined && !isPossibleRow(this.parts.ring, row)) return;
+    this.hasDamage = true;
+    if (row !== undefined) this.parts.onDamaged(row);
+  }
+}
+
+const NO_VALUES = { stored: [], accepted: [] };

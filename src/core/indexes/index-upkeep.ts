@@ -1,0 +1,127 @@
+/**
+ * The upkeep of this node's secondary indexes: one walk for each index that is in effect (index-walk.ts), and the
+ * deletion of the entries of all others.
+ */
+
+import { wordAt } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
+import { busy, done, type Job, type Step } from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import type { Read, Write } from "../ports.js";
+import type { ScrubOrder } from "../repair/scrub.js";
+import { ALL_INDEXES, type KeptIndex, keyAt } from "./index-entries.js";
+import { definitionOf, type IndexStatus, IndexWalk, type WalkParts } from "./index-walk.js";
+
+export class IndexUpkeep implements Job {
+  readonly name = "index-drop";
+  readonly priority = "yielding";
+  private readonly job: JobRun;
+  /** The walks by the numbers of their indexes. */
+  private readonly walks = new Map<number, IndexWalk>();
+  private isRunning = false;
+  /** The last entry that was deleted, while there may be more. */
+  private lastDeleted: Uint8Array | undefined;
+
+  constructor(private readonly parts: WalkParts) {
+    this.job = parts.jobs.add(this);
+    this.follow();
+  }
+
+  start(): void {
+    this.isRunning = true;
+    for (const walk of this.walks.values()) walk.start();
+    this.job.start();
+  }
+
+  stop(): void {
+    this.isRunning = false;
+    for (const walk of this.walks.values()) walk.stop();
+  }
+
+  /** Begins to build the indexes that are new in the topology, and to delete those that it no longer has. */
+  follow(): void {
+    const indexes = this.parts.indexEntries.all;
+    const definitions = new Set(indexes.map(definitionOf));
+    const dropped = [...this.walks.values()].filter(({ index }) => !definitions.has(definitionOf(index)));
+    for (const walk of dropped) {
+      walk.stop();
+      this.walks.delete(walk.index.number);
+    }
+    // The commit deletes the progress, and makes the last entries durable, so that the next step finds them.
+    const deletes = dropped.map(({ index }) => ({ key: keyAt(index.number), value: undefined }));
+    if (deletes.length > 0 && this.isRunning) this.parts.storage.commit(deletes, () => this.job.wake());
+    const added = indexes.filter(({ number }) => !this.walks.has(number));
+    for (const index of added) {
+      const walk = new IndexWalk(this.parts, index, () => this.showBuilding());
+      this.walks.set(index.number, walk);
+      if (this.isRunning) walk.start();
+    }
+    if (dropped.length + added.length > 0) this.showBuilding();
+  }
+
+  isBuilt({ number }: KeptIndex): boolean {
+    return this.walks.get(number)?.isBuilt === true;
+  }
+
+  status(): IndexStatus[] {
+    return [...this.walks.values()].map((walk) => walk.status());
+  }
+
+  /** See `IndexWalk.doubt`. */
+  doubt({ number }: KeptIndex): readonly Write[] {
+    const walk = this.walks.get(number);
+    return walk === undefined ? [] : [walk.doubt()];
+  }
+
+  /** The store may have lost acknowledged writes, and with them entries. */
+  onDoubted(): void {
+    for (const walk of this.walks.values()) walk.reset();
+  }
+
+  /** A new incarnation has begun, perhaps because rows were lost. The progress must name it, and entries may be left over. */
+  onRenewed(): void {
+    const records = [...this.walks.values()].map((walk) => walk.doubt());
+    if (records.length > 0 && this.isRunning) this.parts.storage.commit(records, () => {});
+  }
+
+  /** Walks through the indexes now. `onEnd` gets the number of entries that were wrong or missing. */
+  run({ isCheck, bucket }: ScrubOrder, onEnd: (wrong: number) => void): void {
+    const walks = [...this.walks.values()].filter(({ index }) => bucket === undefined || index.bucket === bucket);
+    if (walks.length === 0) return onEnd(0);
+    const runOne = (walk: IndexWalk, onWalked: (wrong: number) => void) => walk.run(isCheck, onWalked);
+    each(walks, runOne, (counts) => onEnd(counts.reduce((sum, count) => sum + count, 0)));
+  }
+
+  nextReads(): Read[] {
+    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    return this.lastDeleted === undefined ? [] : [{ from: this.lastDeleted, to: ALL_INDEXES.to, rowsMax, bytesMax }];
+  }
+
+  /** Deletes a slice of the entries that belong to no index in effect. */
+  step(step: Step): void {
+    const deletes = this.leftOver();
+    this.lastDeleted = deletes.at(-1)?.key;
+    step.count(deletes.length);
+    if (deletes.length === 0) step.end(done());
+    else step.commit(deletes, () => busy());
+  }
+
+  private leftOver(): Write[] {
+    const { storage, limits } = this.parts;
+    for (let from: Uint8Array = ALL_INDEXES.from; ; ) {
+      const [first] = storage.scan(from, ALL_INDEXES.to, 1);
+      if (first === undefined) return [];
+      const number = wordAt(first.key, 1);
+      const to = number === 2 ** 32 - 1 ? ALL_INDEXES.to : keyAt(number + 1);
+      if (this.walks.has(number)) from = to;
+      else return storage.scan(first.key, to, limits.scanRowsMax).map(({ key }) => ({ key, value: undefined }));
+    }
+  }
+
+  private showBuilding(): void {
+    this.parts.meter.gauge(
+      "murmur_indexes_building",
+      [...this.walks.values()].filter(({ isBuilt }) => !isBuilt).length,
+    );
+  }
+}

@@ -1,0 +1,287 @@
+/**
+ * The walk that builds one index at this node, and later checks it. Both are the same work (index-slice.ts): the index
+ * is *built* when one walk has come to its end in the present incarnation.
+ *
+ * The node has kept the entries of all writes since it learned of the index. Earlier writes may still be pending, and no
+ * scan sees them. So the walk begins with a commit, and waits for it.
+ *
+ * Each slice stores the progress in the commit of its entries, so the walk goes on after a restart. It waits at a damaged
+ * row until that is repaired, because an index without that row's entries would be incomplete.
+ */
+
+import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
+import {
+  blocked,
+  busy,
+  done,
+  idle,
+  type Job,
+  type Outcome,
+  type Step,
+  UNTIL_REPAIRED,
+  UNTIL_WRITABLE,
+} from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import type { Read, Write } from "../ports.js";
+import type { SyncParts } from "../repair/blocks.js";
+import type { HybridClock } from "../replica/hybrid-clock.js";
+import { keyOfRow, ownRecord, readOwnRecord, sortOfRow } from "../replica/rows.js";
+import { bool, bytesOrNone, longText, struct, type TypeOf, u53, u64 } from "../rpc/fields.js";
+import { type KeptIndex, keyAt } from "./index-entries.js";
+import { IndexSlice, type SliceParts, shareBefore, startOf, type ValueCounts } from "./index-slice.js";
+
+export interface WalkParts extends SliceParts, Pick<SyncParts, "clock" | "meter" | "log" | "jobs"> {
+  readonly hybridClock: Pick<HybridClock, "actor" | "nowMs">;
+}
+
+/** How far this node has come with an index. */
+export interface IndexStatus {
+  readonly bucket: string;
+  readonly name: string;
+  readonly fields: readonly string[];
+  readonly number: number;
+  readonly isBuilt: boolean;
+  /** The share of this node's rows that the building has passed, from 0 to 1. */
+  readonly progress: number;
+  /** The values with an entry on this node, as the last complete walk has counted them, or the building so far. */
+  readonly entries: number;
+  /** The values without an entry, counted in the same way. */
+  readonly unindexed: number;
+  /** The address of one value without an entry. */
+  readonly unindexedExample: { readonly key: Uint8Array; readonly sort: Uint8Array } | undefined;
+}
+
+const valueCounts = struct({ indexed: u53, unindexed: u53, example: bytesOrNone });
+
+/** What is stored of a walk. It is valid only in the incarnation and for the definition that it names. */
+const storedProgress = struct({
+  actor: u64,
+  definition: longText,
+  isBuilt: bool,
+  /** Where the running walk goes on, or undefined between two walks. */
+  position: bytesOrNone,
+  counted: valueCounts,
+  /** What the last complete walk has counted, and when the last one that mended has ended, in milliseconds since 1970. */
+  lastCounted: valueCounts,
+  endedAtMs: u53,
+  /** Whether the next walk must not wait for its time. */
+  isDue: bool,
+});
+
+type Progress = Omit<TypeOf<typeof storedProgress>, "actor" | "definition" | "isDue">;
+
+/** A walk that an operator has asked for. */
+interface Order {
+  /** Only count the wrong entries, and mend none. */
+  readonly isCheck: boolean;
+  wrong: number;
+  readonly onEnd: (wrong: number) => void;
+}
+
+const NO_COUNTS: ValueCounts = { indexed: 0, unindexed: 0, example: undefined };
+const UNBUILT: Progress = {
+  isBuilt: false,
+  position: undefined,
+  counted: NO_COUNTS,
+  lastCounted: NO_COUNTS,
+  endedAtMs: 0,
+};
+/** The wait after damage or a failed commit, and before a walk that is due. */
+const PAUSE_MS = 1000;
+
+/** What makes two indexes the same. The number alone does not, because a cluster log that is founded anew counts anew. */
+export function definitionOf({ number, bucket, fields }: KeptIndex): string {
+  return JSON.stringify([number, bucket, fields]);
+}
+
+export class IndexWalk implements Job {
+  readonly name = "index-walk";
+  readonly subject: string;
+  readonly priority = "yielding";
+  private readonly job: JobRun;
+  /** The progress that is durable. */
+  private progress: Progress;
+  private isDue: boolean;
+  private order: Order | undefined;
+  private hasWarned = false;
+  /** Whether the walk was blocked, so that it needs a commit before it reads again. */
+  private mustSave = false;
+
+  constructor(
+    private readonly parts: WalkParts,
+    readonly index: KeptIndex,
+    private readonly onBuiltChanged: () => void,
+  ) {
+    const stored = this.storedProgress();
+    this.progress = stored ?? UNBUILT;
+    this.isDue = stored?.isDue ?? false;
+    this.subject = `${index.bucket}/${index.name}`;
+    this.job = parts.jobs.add(this);
+  }
+
+  get isBuilt(): boolean {
+    return this.progress.isBuilt;
+  }
+
+  start(): void {
+    this.job.startWith((step) => this.save(step, this.progress));
+  }
+
+  stop(): void {
+    this.parts.jobs.remove(this.job);
+    this.endOrder();
+  }
+
+  /** The store may have lost anything, so the index is built again. */
+  reset(): void {
+    this.progress = UNBUILT;
+    this.onBuiltChanged();
+    this.endOrder();
+    if (this.job.isRunning) this.start();
+  }
+
+  /** Asks for a walk, after the running one if there is one. Returns the write that remembers this over a restart. */
+  doubt(): Write {
+    const isResting = this.progress.position === undefined && this.isBuilt && this.order === undefined;
+    if (!this.isDue && isResting && this.job.isRunning) this.job.start(PAUSE_MS);
+    this.isDue = true;
+    return this.recordOf(this.progress);
+  }
+
+  /** Walks through the index now, if it is built. `onEnd` gets the number of entries that were wrong or missing. */
+  run(isCheck: boolean, onEnd: (wrong: number) => void): void {
+    if (!this.isBuilt || !this.job.isRunning) return onEnd(0);
+    // A check mends nothing, so the walk that it interrupts has to be made again.
+    this.isDue ||= this.progress.position !== undefined;
+    this.order = { isCheck, wrong: 0, onEnd };
+    this.job.startWith((step) => this.begin(step));
+  }
+
+  status(): IndexStatus {
+    const { bucket, name, fields, number } = this.index;
+    const { isBuilt, counted, lastCounted } = this.progress;
+    const { indexed: entries, unindexed, example } = isBuilt ? lastCounted : counted;
+    const progress = isBuilt ? 1 : this.shareDone();
+    const unindexedExample = example && { key: keyOfRow(example), sort: sortOfRow(example) };
+    return { bucket, name, fields, number, isBuilt, progress, entries, unindexed, unindexedExample };
+  }
+
+  shareDone(): number {
+    const { position } = this.progress;
+    return position === undefined ? 0 : shareBefore(position);
+  }
+
+  nextReads(): Read[] {
+    const slice = this.nextSlice();
+    return slice === undefined ? [] : [slice.scan];
+  }
+
+  step(step: Step): void {
+    const slice = this.nextSlice();
+    if (this.mustSave) this.save(step, this.progress);
+    else if (slice === undefined) this.begin(step);
+    else this.walk(step, slice);
+  }
+
+  private nextSlice(): IndexSlice | undefined {
+    const { position, counted } = this.progress;
+    return position && new IndexSlice(this.parts, this.index, position, { ...counted });
+  }
+
+  private begin(step: Step): void {
+    this.isDue &&= this.order?.isCheck === true;
+    this.progress = { ...this.progress, position: startOf(this.index), counted: NO_COUNTS };
+    this.save(step, this.progress);
+  }
+
+  /** The pause between two walks. */
+  private pauseMs(): number {
+    const { clock, limits } = this.parts;
+    const restMs = Math.min(limits.scrubIntervalMs, this.progress.endedAtMs + limits.scrubIntervalMs - clock.wallMs());
+    return this.isDue ? PAUSE_MS : Math.max(PAUSE_MS, restMs);
+  }
+
+  private walk(step: Step, slice: IndexSlice): void {
+    const { storage, clock } = this.parts;
+    const position = slice.compare();
+    const { writes, counts } = slice;
+    // An operator's repair must end, and reports damaged rows itself.
+    if (slice.hasDamage && this.order === undefined) return step.end(this.wait(UNTIL_REPAIRED));
+    const bytes = writes.reduce((sum, { key, value }) => sum + (value ? key.length + value.length : 0), 0);
+    const mayWrite = this.order?.isCheck !== true && (bytes === 0 || storage.claimRoom(bytes));
+    if (!mayWrite && this.order === undefined) return step.end(this.wait("the disk has room"));
+    this.isDue ||= slice.hasDamage || (!mayWrite && writes.length > 0 && this.order?.isCheck === false);
+    // A check mends nothing, so it must not postpone the next walk that does.
+    const endedAtMs = this.order?.isCheck === true ? this.progress.endedAtMs : Math.floor(clock.wallMs());
+    const ended = { isBuilt: true, lastCounted: counts, endedAtMs };
+    const next = { ...this.progress, position, counted: counts, ...(position === undefined ? ended : {}) };
+    step.count(slice.records);
+    this.save(step, next, mayWrite ? writes : [], writes.length);
+  }
+
+  /** Called when a slice is durable, before its progress counts. */
+  private onWalked(wrong: number, { position, counted }: Progress): void {
+    const { meter, log } = this.parts;
+    const { bucket, name } = this.index;
+    this.hasWarned = false;
+    if (this.isBuilt && wrong > 0) meter.count("murmur_scrub_found_total", { kind: "entry" }, wrong);
+    if (this.order !== undefined) this.order.wrong += wrong;
+    if (position !== undefined) return;
+    const { indexed, unindexed } = counted;
+    if (!this.isBuilt) log.info(`the index ${name} of bucket ${bucket} is built on this node`, { indexed, unindexed });
+    this.endOrder();
+  }
+
+  /**
+   * Commits the progress with these writes, and goes on from there. After a failure it goes on from where it was. `wrong`
+   * is given after a slice: the number of its entries that were wrong or missing.
+   */
+  private save(step: Step, next: Progress, writes: readonly Write[] = [], wrong?: number): void {
+    step.tryCommit([...writes, this.recordOf(next)], (isDurable) => {
+      if (!isDurable) return this.wait(UNTIL_WRITABLE);
+      this.mustSave = false;
+      const wasBuilt = this.isBuilt;
+      if (wrong !== undefined) this.onWalked(wrong, next);
+      this.progress = next;
+      if (next.isBuilt !== wasBuilt) this.onBuiltChanged();
+      if (next.position !== undefined || !next.isBuilt) return busy();
+      return wrong === undefined ? idle(this.pauseMs()) : done(this.pauseMs());
+    });
+  }
+
+  private wait(until: string): Outcome {
+    const { bucket, name } = this.index;
+    const work = this.isBuilt ? "check" : "building";
+    if (!this.hasWarned)
+      this.parts.log.warn(`the ${work} of the index ${name} of bucket ${bucket} waits until ${until}`);
+    this.hasWarned = true;
+    this.endOrder();
+    this.mustSave = true;
+    return blocked(until, PAUSE_MS);
+  }
+
+  private endOrder(): void {
+    const { order } = this;
+    this.order = undefined;
+    order?.onEnd(order.wrong);
+  }
+
+  private recordOf(progress: Progress): Write {
+    const { actor } = this.parts.hybridClock;
+    const writer = new Writer();
+    storedProgress.write(writer, { ...progress, actor, definition: definitionOf(this.index), isDue: this.isDue });
+    return ownRecord(keyAt(this.index.number), writer.finish());
+  }
+
+  private storedProgress(): TypeOf<typeof storedProgress> | undefined {
+    const { storage, hybridClock } = this.parts;
+    const bytes = readOwnRecord(storage, keyAt(this.index.number));
+    try {
+      const stored = bytes && storedProgress.read(new Reader(bytes));
+      return stored?.actor === hybridClock.actor && stored.definition === definitionOf(this.index) ? stored : undefined;
+    } catch (error) {
+      if (!(error instanceof MalformedBytes)) throw error;
+      return undefined;
+    }
+  }
+}

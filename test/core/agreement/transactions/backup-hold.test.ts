@@ -1,0 +1,225 @@
+/**
+ * The hold of backups in whole simulated clusters. A transaction writes two keys that have no owner in common, their owners'
+ * disks are copied seconds apart, and the restored cluster must have both writes or none.
+ */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
+import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
+import type { Put } from "../../../../src/core/crdt/operation.js";
+import type { HoldOutcome } from "../../../../src/core/node/cluster-hold.js";
+import { ownersIn, partitionOf } from "../../../../src/core/ring/layout.js";
+import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
+import { utf8 } from "../../../../src/util/bytes.js";
+import { tokenOf } from "../../../../src/util/hash.js";
+
+const HOLD_MS = 20_000;
+/** Longer than a hold waits for running attempts. */
+const SLOW_MS = 1200;
+const COMMON = { bucket: "accounts", deadlineMs: 30_000, level: "QUORUM" } as const;
+const READ = { ...COMMON, hedge: DEFAULT_HEDGE, readRepair: true } as const;
+
+const putOf = (value: string): Put => ({ kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined });
+
+interface Placed {
+  readonly key: Uint8Array;
+  readonly owners: readonly string[];
+}
+
+class Scene {
+  readonly cluster: SimCluster;
+  /** The key that has the outcome, and the one that is locked. */
+  readonly first: Placed;
+  readonly other: Placed;
+  /** Two nodes that own neither key. The backup talks to the second. */
+  readonly coordinator: string;
+  readonly bystander: string;
+  commits = 0;
+
+  constructor(options: Partial<SimClusterOptions> = {}) {
+    const limits = { clockSkewMsMax: 2000, backupHoldMsMax: HOLD_MS, peerSilenceMsMax: 4000 };
+    const cluster = new SimCluster({
+      seed: "hold",
+      nodes: 4,
+      replication: 1,
+      bucket: { isAgreed: true },
+      limits,
+      ...options,
+    });
+    cluster.startAll(3000);
+    const placed = Array.from({ length: 100 }, (_, index) => utf8(`key-${index}`))
+      .sort((a, b) => Number(tokenOf(a) - tokenOf(b)))
+      .map((key) => ({
+        key,
+        owners: ownersIn(cluster.layout, 0, partitionOf(cluster.layout.partitions, tokenOf(key))),
+      }));
+    this.cluster = cluster;
+    this.first = placed[0] as Placed;
+    this.other = placed.find(({ owners }) => owners.every((node) => !this.first.owners.includes(node))) as Placed;
+    const rest = cluster.ids.filter((node) => ![...this.first.owners, ...this.other.owners].includes(node));
+    [this.coordinator, this.bystander] = rest as [string, string];
+    this.putBoth("old");
+  }
+
+  putBoth(value: string): void {
+    for (const { key } of [this.first, this.other])
+      assert.ok(this.cluster.write(this.bystander, { ...COMMON, key, op: putOf(value), context: EMPTY_CONTEXT }).ok);
+  }
+
+  transact(at: string = this.coordinator, deadlineMs: number = COMMON.deadlineMs): void {
+    const writes = [this.first, this.other].map(({ key }) => ({ bucket: COMMON.bucket, key, op: putOf("new") }));
+    this.cluster.member(at).transact({ writes, checks: [], deadlineMs }, ({ ok }) => {
+      if (ok) this.commits++;
+    });
+  }
+
+  take(name = "a", isForAll = false): HoldOutcome {
+    return this.outcomeOf((done) => this.cluster.member(this.bystander).hold.take(name, isForAll, done));
+  }
+
+  release(name = "a", opened: readonly string[] = []): HoldOutcome {
+    return this.outcomeOf((done) => this.cluster.member(this.bystander).hold.release(name, opened, done));
+  }
+
+  delayMessagesTo({ owners }: Placed): void {
+    this.cluster.network.distanceMs = (from, to) => (from === this.coordinator && owners.includes(to) ? SLOW_MS : 0);
+  }
+
+  /** Copies the disks of one key's owners, and later all others. Returns the two values after a restore. */
+  restored({ owners }: Placed, between: () => void = () => {}): string[] {
+    const { cluster } = this;
+    for (const node of owners) cluster.disk(node).copy();
+    cluster.network.distanceMs = () => 0;
+    between();
+    cluster.run(3000);
+    for (const node of cluster.ids) if (!owners.includes(node)) cluster.disk(node).copy();
+    for (const node of cluster.ids) {
+      cluster.crash(node);
+      cluster.disk(node).restore("files");
+    }
+    cluster.network.heal();
+    cluster.startAll();
+    cluster.runUntil(() => cluster.ids.every((node) => !cluster.member(node).describe().missesPromises));
+    return [this.first, this.other].map(({ key }) => {
+      const outcome = cluster.read(this.bystander, { ...READ, key });
+      return outcome.ok ? Buffer.from(outcome.view.contents[0]?.value ?? []).toString() : outcome.failure.detail;
+    });
+  }
+
+  private outcomeOf(ask: (done: (outcome: HoldOutcome) => void) => void): HoldOutcome {
+    const outcomes: HoldOutcome[] = [];
+    ask((outcome) => outcomes.push(outcome));
+    this.cluster.runUntil(() => outcomes.length > 0);
+    return outcomes[0] as HoldOutcome;
+  }
+}
+
+const idOf = ({ progress }: HoldOutcome) => String(progress.map((each) => each.progress).sort());
+
+test("a transaction between two snapshots is restored by half without the hold, and not at all with it", () => {
+  const free = new Scene();
+  assert.deepEqual(
+    free.restored(free.first, () => free.transact()),
+    ["old", "new"],
+  );
+  const held = new Scene();
+  held.take();
+  assert.deepEqual(
+    held.restored(held.first, () => held.transact()),
+    ["old", "old"],
+  );
+});
+
+test("a lock that arrives during the hold is followed by no decision", () => {
+  const scene = new Scene();
+  scene.delayMessagesTo(scene.other);
+  scene.transact();
+  scene.take();
+  assert.deepEqual(scene.restored(scene.other), ["old", "old"]);
+});
+
+test("a decision that arrives during the hold resolves no lock", () => {
+  const scene = new Scene();
+  scene.delayMessagesTo(scene.first);
+  scene.transact();
+  scene.take();
+  assert.deepEqual([scene.restored(scene.first), scene.commits], [["old", "old"], 1]);
+});
+
+test("a lock that is resolved during the hold keeps its record", () => {
+  const scene = new Scene();
+  scene.delayMessagesTo(scene.other);
+  scene.transact();
+  scene.cluster.runUntil(() => scene.commits > 0);
+  scene.take();
+  assert.deepEqual(scene.restored(scene.other), ["new", "new"]);
+});
+
+test("a decision of a minority that is barred during the hold keeps its locks, and is restored whole", () => {
+  const scene = new Scene({ nodes: 8, replication: 3 });
+  const { cluster, first, other, coordinator, bystander } = scene;
+  const [proposer, ...majority] = first.owners as [string, ...string[]];
+  cluster.network.partition([[proposer], majority]);
+  scene.transact();
+  cluster.run(100);
+  cluster.crash(coordinator);
+  cluster.start(coordinator);
+  assert.deepEqual(scene.take().failures, []);
+  const meetLock = () => {
+    cluster.network.partition([[proposer], cluster.ids.filter((node) => node !== proposer)]);
+    cluster.run(7000);
+    cluster.member(bystander).read({ ...READ, key: other.key }, () => {});
+  };
+  assert.deepEqual(scene.restored(first, meetLock), ["new", "new"]);
+});
+
+test("running transactions end before the hold, new ones wait for its release, and single writes go on", () => {
+  const scene = new Scene();
+  scene.transact();
+  const before = scene.take();
+  scene.transact();
+  scene.transact(scene.coordinator, 100);
+  scene.cluster.run(3000);
+  scene.putBoth("single");
+  assert.deepEqual([scene.commits, before.failures, idOf(scene.release())], [1, [], idOf(before)]);
+  scene.cluster.run(1000);
+  assert.equal(scene.commits, 2);
+});
+
+test("a hold ends by itself, and its release shows that, as it shows a restart and a member that cannot hold", () => {
+  const scene = new Scene();
+  const { cluster, coordinator } = scene;
+  const beforeRestart = idOf(scene.take());
+  cluster.crash(coordinator);
+  cluster.startAll();
+  assert.notEqual(idOf(scene.release()), beforeRestart);
+  const before = idOf(scene.take());
+  scene.transact();
+  cluster.run(HOLD_MS + 1000);
+  assert.equal(scene.commits, 1);
+  assert.notEqual(idOf(scene.release()), before);
+  cluster.network.lacking.set(coordinator, ["transactions"]);
+  assert.match(String(scene.take().failures), /^n\d is not connected, or runs an earlier release$/);
+});
+
+test("a hold lasts for all its holders, and for the hosts that have not come yet", () => {
+  const scene = new Scene();
+  const before = idOf(scene.take("a", true));
+  scene.transact();
+  assert.deepEqual(scene.release("a", ["n1", "n2"]).awaited, ["n3", "n4"]);
+  scene.cluster.run(1000);
+  scene.take("b", true);
+  scene.take("c");
+  assert.equal(scene.release("b", ["n3", "n4"]).held, true);
+  const last = scene.release("c");
+  assert.deepEqual([idOf(last), last.held, last.awaited], [before, false, []]);
+});
+
+test("a node that is no member does not get round the hold", () => {
+  const scene = new Scene({ nodes: 5, spares: 1 });
+  scene.take();
+  assert.deepEqual(
+    scene.restored(scene.first, () => scene.transact("n5")),
+    ["old", "old"],
+  );
+});

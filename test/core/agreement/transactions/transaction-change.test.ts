@@ -1,0 +1,39 @@
+/** Late steps of transactions at their first key, in orders that walks seldom meet. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { UNTOUCHED } from "../../../../src/core/agreement/agreed-rules.js";
+import { READING } from "../../../../src/core/agreement/forwarded-proposal.js";
+import { judgeStep } from "../../../../src/core/agreement/transactions/transaction-change.js";
+import { PLAIN_VERDICT } from "../../../../src/core/agreement/transactions/transaction-step.js";
+import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
+import { changeIdOf } from "../../../../src/core/coordinator/update.js";
+import type { Step } from "../../../../src/core/rpc/agreement-messages.js";
+import { at } from "../../crdt/arbitraries.js";
+
+const row = Uint8Array.of(1);
+const op = { kind: "delete" } as const;
+const LOCK: Step = { kind: "lock", first: row, beganMs: 0, since: at(1, 1n), patienceMs: 500 };
+const DECIDE: Step = { kind: "decide", beganMs: 0, others: [Uint8Array.of(2)] };
+
+/** Whether an attempt has committed after these steps, each with the time of its attempt. */
+function commits(...steps: [Step, number][]): boolean {
+  let cell = UNTOUCHED;
+  for (const [step, timeUs] of steps) {
+    const version = at(timeUs, 1n);
+    const request = { ...READING, row, version, ...(step === DECIDE && { op, id: changeIdOf("call", op) }) };
+    const judged = judgeStep(cell, request, step, { ballot: version, nowMs: 0, limits: DEFAULT_LIMITS });
+    if (judged.kind === "next") cell = judged.state;
+  }
+  return cell.slot?.kind === "record";
+}
+
+test("an attempt that has locked its first key commits in spite of the verdict on a later one", () => {
+  assert.ok(commits([LOCK, 5], [PLAIN_VERDICT, 9], [DECIDE, 5]));
+});
+
+test("an attempt never commits after its own verdict", () => {
+  assert.ok(!commits([LOCK, 5], [PLAIN_VERDICT, 5], [DECIDE, 5]));
+  assert.ok(!commits([PLAIN_VERDICT, 5], [LOCK, 5], [DECIDE, 5]));
+  for (const attempt of [5, 9])
+    assert.ok(!commits([LOCK, 5], [PLAIN_VERDICT, 9], [PLAIN_VERDICT, 5], [DECIDE, attempt]));
+});
