@@ -39,8 +39,8 @@ export class ClusterHold implements HoldApi {
   private processName: string | undefined;
   private readonly parts: ClusterHoldParts;
 
-  constructor(turn: Turn, { coordinators, network }: NodeParts) {
-    const { backupHold } = coordinators;
+  constructor(turn: Turn, { coordinators, network, agreement }: NodeParts) {
+    const { backupHold } = agreement;
     const { limits } = coordinators.single;
     const canHold = (node: NodeId) => network.peers.can(node, "transactions");
     this.parts = { ...coordinators.everyNode, turn, limits, backupHold, canHold };

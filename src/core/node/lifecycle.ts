@@ -19,13 +19,13 @@ interface Service {
  * hear of the stop, and all parts can send messages until they have stopped.
  */
 function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): readonly Service[] {
-  const { incarnation, local, network, background, coordinators, tokens, feeds, pubsub } = parts;
+  const { incarnation, local, network, background, coordinators, agreement, tokens, feeds, pubsub } = parts;
   return [
     { stop: () => network.rpc.close() },
     incarnation,
     background.jobs,
-    coordinators.agreedCells,
-    coordinators.backupHold,
+    agreement.agreedCells,
+    agreement.backupHold,
     coordinators.increments,
     background.flushes,
     background.hintDelivery,
@@ -47,8 +47,8 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     afterTrees(background.scrub),
     afterTrees(background.tombstoneCollection),
     afterTrees(background.purge),
-    afterTrees(background.agreementJoin),
-    afterTrees(background.agreementUpkeep),
+    afterTrees(agreement.join),
+    afterTrees(agreement.upkeep),
     afterTrees(background.moves),
   ];
 }

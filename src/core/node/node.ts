@@ -5,7 +5,6 @@
  * its callbacks come after that turn.
  */
 
-import { unreachable } from "../../util/assert.js";
 import type {
   ReadTogetherOutcome,
   ReadTogetherRequest,
@@ -27,7 +26,7 @@ import { type HotKey, keyNameOf } from "../coordinator/hot-keys.js";
 import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js";
 import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
-import { type Attempt, clockForClient, wereClocksRight } from "../coordinator/repeated-write.js";
+import { type Attempt, clockForClient } from "../coordinator/repeated-write.js";
 import type { LatencyStatus } from "../coordinator/replica-latency.js";
 import { write } from "../coordinator/write.js";
 import type { ChangesOutcome, ChangesRequest } from "../feed/feed-api.js";
@@ -50,6 +49,7 @@ import { firstTopology, type Progress, type Topology } from "../ring/topology.js
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
 import { ClusterHold } from "./cluster-hold.js";
+import { answerDataRequest } from "./data-requests.js";
 import { drain, RunningRequests } from "./drain.js";
 import { EarlyRequests, type Timed } from "./early-requests.js";
 import { Lifecycle } from "./lifecycle.js";
@@ -99,23 +99,6 @@ interface HedgeAfter {
    */
   readonly hedgeAfterMs: number | undefined;
 }
-
-/** The requests that are about stored data, and not about the cluster and its members. */
-type DataRequest = Exclude<
-  Request,
-  {
-    kind:
-      | "ping"
-      | "ping-request"
-      | "stopping"
-      | "push-pull"
-      | "sync-tokens"
-      | "publish"
-      | "survey"
-      | "log-tell"
-      | "log-ask";
-  }
->;
 
 export class Node implements NodeApi {
   readonly self: NodeId;
@@ -231,13 +214,13 @@ export class Node implements NodeApi {
   /** Makes all writes of a transaction or none; `done` comes exactly once. */
   transact(request: TransactRequest, done: (outcome: TransactOutcome) => void): void {
     this.parts.coordinators.hotKeys.recordAll(request.writes, "write");
-    this.serve(request, (begun, answer) => this.parts.coordinators.transactions.transact(begun, answer), done);
+    this.serve(request, (begun, answer) => this.parts.agreement.transactions.transact(begun, answer), done);
   }
 
   /** Reads several agreed keys as they were at one moment; `done` comes exactly once. */
   readTogether(request: ReadTogetherRequest, done: (outcome: ReadTogetherOutcome) => void): void {
     this.parts.coordinators.hotKeys.recordAll(request.keys, "read");
-    this.serve(request, (begun, answer) => this.parts.coordinators.transactions.read(begun, answer), done);
+    this.serve(request, (begun, answer) => this.parts.agreement.transactions.read(begun, answer), done);
   }
 
   /** Lists one page of a bucket's keys; `done` comes exactly once. */
@@ -340,8 +323,8 @@ export class Node implements NodeApi {
 
   /** Goes on answering until no request at another node counts on this one, for `timeoutMs` at most. `stop` must follow. */
   drain(timeoutMs: number, onDrained: () => void): void {
-    const { network, coordinators } = this.parts;
-    const parts = { ...network, ...coordinators, world: this.world, limits: this.config.limits };
+    const { network, agreement } = this.parts;
+    const parts = { ...network, ...agreement, world: this.world, limits: this.config.limits };
     this.turn.run(() => drain(parts, timeoutMs, () => this.turn.answer(onDrained)));
   }
 
@@ -369,7 +352,7 @@ export class Node implements NodeApi {
       refusing: peers.skew.refusal,
       stamps: peers.skew.stampRefusal === undefined,
       rebuilding: readiness.rebuilding,
-      missesPromises: this.parts.background.agreementJoin.isPending,
+      missesPromises: this.parts.agreement.join.isPending,
       latestSaneMs: Math.floor(hybridClock.latestSaneUs() / 1000),
       clockMs: hybridClock.nowMs(),
     };
@@ -384,7 +367,7 @@ export class Node implements NodeApi {
     const rebuilding = rebuildingText({ readiness, owners: this.ring, isAlive, readyPartitionsOf });
     const isMember = this.clusterLog === undefined || nodesOf(this.ring.topology).includes(this.self);
     if (!isMember) return `${this.self} is no member of the cluster: \`murmur layout add ${this.self}\` makes it one`;
-    return peers.skew.stampRefusal ?? rebuilding ?? this.parts.background.agreementJoin.waitsFor;
+    return peers.skew.stampRefusal ?? rebuilding ?? this.parts.agreement.join.waitsFor;
   }
 
   /** The data that may be lost with replaced disks, as far as any node knows. */
@@ -525,74 +508,7 @@ export class Node implements NodeApi {
       case "log-ask":
         return this.clusterLogPart?.onAsk(request, reply);
       default:
-        this.onDataRequest(from, request, reply);
-    }
-  }
-
-  private onDataRequest(from: NodeId, request: DataRequest, reply: (reply: Reply) => void): void {
-    const { local, background, coordinators } = this.parts;
-    switch (request.kind) {
-      case "read":
-        return reply({ kind: "read-reply", answers: local.replica.read(request.rows) });
-      case "clock-check":
-        return reply({ kind: "clock-check-reply", wereRight: wereClocksRight(coordinators.single, request.sinceUs) });
-      case "merge":
-        local.replica.merge(request.cause, request.entries, (results) => reply({ kind: "merge-reply", results }));
-        return;
-      case "update":
-        local.updateApplier.apply(request.changes, (results) => reply({ kind: "update-reply", results }));
-        return;
-      case "keep-hint":
-        local.hints.keep(request.target, request.entries, (kept) => reply({ kind: "keep-hint-reply", kept }));
-        return;
-      case "sync-shared":
-      case "sync-blocks":
-      case "sync-span":
-      case "sync-fetch":
-        background.antiEntropy.onRequest(from, request, reply);
-        return;
-      case "scan":
-        return reply({ kind: "scan-reply", pages: local.pages.scan(request) });
-      case "range":
-      case "reverse-range":
-        return reply(
-          local.ranges.range(request, from === this.self || this.parts.network.peers.can(from, "unsettled-cells")),
-        );
-      case "find":
-        return reply(this.parts.indexes.pages.find(request));
-      case "journal-read":
-        return this.parts.feeds.answers.read(request, reply);
-      case "journal-wait":
-        return this.parts.feeds.answers.wait(from, request, reply);
-      case "before-clear":
-        return reply(local.replica.beforeClear(request.row, coordinators.single.refusal() === undefined));
-      case "raise-clock":
-        coordinators.single.hybridClock.raiseAbove(request.aboveUs, (isRaised) =>
-          reply({ kind: "raise-clock-reply", isRaised }),
-        );
-        return;
-      case "tombstone-vote":
-        return reply(local.tombstones.vote(request.rows));
-      case "prepare":
-        local.acceptor.prepare(request, (answers) => reply({ kind: "agreement-reply", answers }));
-        return;
-      case "accept":
-        local.acceptor.accept(request, (answers) => reply({ kind: "agreement-reply", answers }));
-        return;
-      case "propose":
-        if (!this.hold.admits(from, request)) return reply({ kind: "refused", reason: "not-ready" });
-        coordinators.agreedCells.propose(request, reply);
-        return;
-      case "hold":
-        return this.hold.onRequest(request, reply);
-      case "agreement-records":
-        background.agreementJoin.onRequest(from, request, reply);
-        return;
-      case "collect-tombstones":
-        local.tombstones.collect(request.actor, request.rows, reply);
-        return;
-      default:
-        unreachable(request);
+        answerDataRequest(this.parts, this.hold, from, request, reply);
     }
   }
 }

@@ -2,10 +2,8 @@
  * How coordinators see the other nodes: which of them are worth asking, and which messages they understand.
  */
 
-import { expiryRefusalFor } from "../agreement/expire.js";
 import type { CircuitBreaker } from "../coordinator/circuit-breaker.js";
 import type { CoordinatorParts } from "../coordinator/coordinator.js";
-import type { MemberAbilities } from "../membership/member-abilities.js";
 import type { Peers } from "../membership/peers.js";
 import type { Clock, NodeId } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
@@ -16,7 +14,6 @@ interface ViewParts {
   readonly clock: Clock;
   readonly ring: Pick<Ring, "layout" | "onTopology">;
   readonly peers: Pick<Peers, "isAlive" | "can" | "hasHad">;
-  readonly memberAbilities: Pick<MemberAbilities, "lacking">;
   readonly breaker: Pick<CircuitBreaker, "isOpen">;
   /** Whether a peer that stops waits for the end of this node's running requests. */
   readonly isAwaitedBy: (peer: NodeId) => boolean;
@@ -32,13 +29,12 @@ type ReplicaView = Pick<
   | "isBeforeAgreement"
   | "canReadReverse"
   | "canEditRedis"
-  | "expiryRefusal"
 >;
 
 const US_PER_MS = 1000;
 
 export function replicaViewOf(parts: ViewParts): ReplicaView {
-  const { self, clock, ring, peers, memberAbilities, breaker, isAwaitedBy } = parts;
+  const { self, clock, ring, peers, breaker, isAwaitedBy } = parts;
   // This time is by the monotonic clock, so that a wall clock which was wrong at that moment has no lasting effect.
   let ownersChangedMs = clock.nowMs();
   ring.onTopology((previous) => {
@@ -53,6 +49,5 @@ export function replicaViewOf(parts: ViewParts): ReplicaView {
     isBeforeAgreement: (node) => !peers.hasHad(node, "agreement"),
     canReadReverse: (node) => peers.can(node, "reverse-range"),
     canEditRedis: (node) => peers.can(node, "redis"),
-    expiryRefusal: () => expiryRefusalFor(memberAbilities.lacking("agreed-expiry")),
   };
 }

@@ -1,5 +1,5 @@
 /**
- * The wiring of a node: creates its parts and connects them.
+ * The wiring of a node: creates the parts of the Dynamo core and connects them. Each feature has a wiring.ts of its own.
  *
  * Modules of one layer do not import one another. Each declares the small interfaces that it needs, and gets the other
  * parts here. Nothing is decided in this file: a rule belongs to the part that it is about. lifecycle.ts starts and stops
@@ -7,17 +7,9 @@
  */
 
 import { TokenBucket } from "../../util/token-bucket.js";
-import { AgreedCells } from "../agreement/agreed-cells.js";
-import { AGREEMENT, proposeRead, settle } from "../agreement/agreement.js";
-import { AgreementJoin } from "../agreement/agreement-join.js";
-import { AgreementUpkeep } from "../agreement/agreement-upkeep.js";
-import { ExpirySweep } from "../agreement/expiry-sweep.js";
-import { withLateMerges } from "../agreement/late-merges.js";
-import { BackupHold } from "../agreement/transactions/backup-hold.js";
-import { Transactions } from "../agreement/transactions/transactions.js";
+import { type AgreementHooks, type AgreementParts, agreementHooksOf, openAgreement } from "../agreement/wiring.js";
 import type { StateRecord } from "../cluster-log/records.js";
 import type { ClusterConfig } from "../config/cluster.js";
-import type { Limits } from "../config/limits.js";
 import type { AskAllParts } from "../coordinator/ask-all.js";
 import { CircuitBreaker, withCircuitBreaker } from "../coordinator/circuit-breaker.js";
 import { CoalescedIncrements } from "../coordinator/coalesced-increments.js";
@@ -30,7 +22,10 @@ import { LostUpdates } from "../coordinator/lost-updates.js";
 import { type OwnAnswer, read } from "../coordinator/read.js";
 import { Latencies, withLatencyTracking } from "../coordinator/replica-latency.js";
 import type { Actor } from "../crdt/stamp.js";
+import type { NodeBasics } from "../dynamo-core.js";
+import { type FeedParts, openFeeds } from "../feed/wiring.js";
 import { firstScanOf } from "../indexes/index-pages.js";
+import { type IndexParts, openIndexes } from "../indexes/wiring.js";
 import { JobRunner } from "../jobs/runner.js";
 import { MemberAbilities } from "../membership/member-abilities.js";
 import type { IncarnationStore } from "../membership/peer-incarnations.js";
@@ -75,8 +70,6 @@ import { EventLoopLag, LoadShedder } from "../rpc/load-shedding.js";
 import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
 import { type Buckets, bucketsOf } from "./buckets.js";
-import { type FeedParts, openFeeds } from "./feed-wiring.js";
-import { type IndexParts, openIndexes } from "./index-wiring.js";
 import { othersAtStart } from "./live-config.js";
 import type { PeerQuestion } from "./node-api.js";
 import { replicaViewOf } from "./replica-view.js";
@@ -123,22 +116,8 @@ interface NodeHost extends Pick<RpcHost, "onRequest" | "onLaterStep"> {
 }
 
 /** What all subsystems use. */
-export interface NodeBase extends Buckets {
-  readonly turn: Turn;
-  readonly world: World;
-  /** Adds the records that follow from rows to the commits of `world.storage`. */
-  readonly derived: DerivedWrites;
-  readonly jobs: JobRunner;
-  readonly config: ClusterConfig;
-  readonly limits: Limits;
-  readonly ring: Ring;
-  readonly self: NodeId;
-  /** The other members. The list changes with them: see `Peers.setOthers`. */
-  readonly others: NodeId[];
+interface NodeBase extends NodeBasics, Buckets {
   readonly host: NodeHost;
-  readonly isAlive: (node: NodeId) => boolean;
-  readonly memberAbilities: MemberAbilities;
-  readonly requiredAbilities: RequiredAbilities;
   /** All parts, for callbacks into a subsystem that is created later. No constructor may call this. */
   readonly all: () => NodeParts;
 }
@@ -150,6 +129,7 @@ export interface NodeParts {
   readonly network: ReturnType<typeof openNetwork>;
   readonly background: ReturnType<typeof openRepair>;
   readonly coordinators: ReturnType<typeof openCoordinators>;
+  readonly agreement: AgreementParts;
   readonly indexes: IndexParts;
   readonly tokens: ReturnType<typeof openTokens>;
   readonly feeds: FeedParts;
@@ -205,25 +185,14 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
   const local = openLocal({ node, incarnation });
   const network = openNetwork({ node, incarnation });
   const background = openRepair({ node, incarnation, local, network });
-  const coordinators = openCoordinators({ node, incarnation, local, network });
-  const indexes = openIndexes(node, { incarnation, local, network, background, coordinators });
-  const feeds = openFeeds(node, { incarnation, local, network, coordinators });
+  const hooks = agreementHooksOf(node);
+  const coordinators = openCoordinators({ node, incarnation, local, network }, hooks);
+  const subsystems = { incarnation, local, network, background, coordinators };
+  const core = { ...node, ...subsystems };
+  const features = { agreement: openAgreement(core, hooks), indexes: openIndexes(core), feeds: openFeeds(core) };
   const tokens = openTokens({ node, network });
   const pubsub = new PubSub({ turn, limits, others, isAlive, rpc: network.rpc });
-  const all: NodeParts = {
-    incarnation,
-    local,
-    network,
-    background,
-    coordinators,
-    indexes,
-    tokens,
-    feeds,
-    pubsub,
-    redisPeers,
-    memberAbilities,
-    requiredAbilities,
-  };
+  const all: NodeParts = { ...subsystems, ...features, tokens, pubsub, redisPeers, memberAbilities, requiredAbilities };
   ring.onTopology((previous) => {
     onTopology(all, previous);
     if (previous.step !== ring.step) onStep(all);
@@ -258,9 +227,9 @@ function onTopology({ incarnation, local, background, indexes, feeds }: NodePart
 }
 
 /** Tells the parts that the topology has gone on to a later step. */
-function onStep({ background }: NodeParts): void {
+function onStep({ background, agreement }: NodeParts): void {
   background.tombstoneCollection.startOver();
-  background.agreementJoin.startOver();
+  agreement.join.startOver();
   background.moves.wake();
 }
 
@@ -456,7 +425,6 @@ function sharedByRepair({ node, incarnation, local, network }: Opened) {
     incarnationsWith: (peer: NodeId) => `${hybridClock.actor} ${peers.actorOf(peer)}`,
     canFetch: (peer: NodeId) => peers.can(peer, "fetch"),
     hasSegments: (peer: NodeId) => peers.can(peer, "segments"),
-    canAgree: (peer: NodeId) => peers.can(peer, "agreement"),
     isConfirmed: () => peers.isConfirmed,
     isClockCompared: () => peers.skew.isCompared,
     mayCollect: (row: Uint8Array): boolean => all().feeds.upkeep.mayCollect(row),
@@ -470,9 +438,8 @@ function sharedByRepair({ node, incarnation, local, network }: Opened) {
 
 /** Background repair: everything that makes replicas complete and equal again. */
 function openRepair(opened: Opened) {
-  const { node, incarnation } = opened;
-  const { config, others, hasAgreedBuckets, all } = node;
-  const { hybridClock, acceptorStatus } = incarnation;
+  const { node } = opened;
+  const { others, hasAgreedBuckets, all } = node;
   const shared = sharedByRepair(opened);
   const antiEntropy = new AntiEntropy(shared, others);
   const storeRebuild = new StoreRebuild(shared);
@@ -481,22 +448,9 @@ function openRepair(opened: Opened) {
   const scrub = new Scrub(shared);
   const checkIndexes: IndexParts["upkeep"]["run"] = (order, onEnd) => all().indexes.upkeep.run(order, onEnd);
   const repair = new Repair({ ...shared, antiEntropy, scrub, rowRepair, checkIndexes }, others);
-  const agreementJoin = new AgreementJoin(
-    { ...shared, acceptorStatus, antiEntropy, isFirstStore: () => incarnation.isFirstStore },
-    others,
-    () => hybridClock.actor,
-    hasAgreedBuckets,
-  );
-  const settleCell = (row: Uint8Array): void =>
-    settle(all().coordinators.single, all().coordinators.agreedCells, row, config.limits.requestDeadlineMs);
-  const expirySweep = new ExpirySweep({
-    hybridClock,
-    settle: (row, onEnd) => proposeRead(all().coordinators.agreedCells, row, config.limits.requestDeadlineMs, onEnd),
-    later: (step) => node.turn.later(step),
-  });
-  const tombstoneCollection = new TombstoneCollection({ ...shared, expirySweep });
-  const agreementUpkeep = new AgreementUpkeep({ ...shared, settle: settleCell }, hasAgreedBuckets);
-  const missesPromises = () => agreementJoin.isPending;
+  const consider = (row: Uint8Array, record: Uint8Array): void => all().agreement.expirySweep.consider(row, record);
+  const tombstoneCollection = new TombstoneCollection({ ...shared, expirySweep: { consider } });
+  const missesPromises = (): boolean => all().agreement.join.isPending;
   const moves = new Moves({ ...shared, antiEntropy, hasAgreements: hasAgreedBuckets, missesPromises });
   const hintDelivery = new HintDelivery(shared);
   const flushes = new Flushes(shared);
@@ -509,8 +463,7 @@ function openRepair(opened: Opened) {
     rowRepair,
     scrub,
     repair,
-    agreementJoin,
-    agreementUpkeep,
+    incarnationsWith: shared.incarnationsWith,
     moves,
     hintDelivery,
     flushes,
@@ -521,7 +474,7 @@ function openRepair(opened: Opened) {
  * The coordinators for clients' requests. Single rows, batches and listings have separate latency statistics, because
  * their messages take different times.
  */
-function openCoordinators({ node, incarnation, local, network }: Opened) {
+function openCoordinators({ node, incarnation, local, network }: Opened, hooks: AgreementHooks) {
   const { turn, world, limits, ring, self, host, isAlive, latticeOf, bucketRefusal } = node;
   const { clock, meter, random } = world;
   const { hybridClock, lostData } = incarnation;
@@ -543,7 +496,6 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
   /** What the layers around a call to a replica share: see `call` below, where the first layer is the outermost. */
   const around = { self, clock, meter, random, limits, ring, isAlive, later };
   const replicaView = replicaViewOf({ ...node, clock, peers, breaker, isAwaitedBy: (peer) => host.isAwaitedBy(peer) });
-  const ofTransactions = { agreement: AGREEMENT, backupHold: new BackupHold(clock), completing: new Set<string>() };
   const partsWith = (latencies: Latencies): CoordinatorParts => ({
     self,
     clock,
@@ -568,7 +520,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
     clockSpreadMs: () => peers.skew.spreadMs,
     hasClockJumpedSince: (timeUs) => peers.jumps.mayHaveBeenAheadSince(timeUs),
     ...replicaView,
-    ...ofTransactions,
+    ...hooks,
   });
   const datacenterOf = (peer: NodeId) => ring.datacenterOf(peer);
   const latencies = new Latencies(limits, datacenterOf);
@@ -581,7 +533,6 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
   const readOwners: CoalescedReadsHost["read"] = (request, done) => read(single, request, done, ownAnswer);
   const coalescedReads = new CoalescedReads({ clock, meter, limits, hotKeys, read: readOwners });
   const increments = new CoalescedIncrements({ parts: many, windowMsOf: node.coalesceMsOf });
-  const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random });
   const everyNode: AskAllParts = { clock, ring, rpc, isAlive };
   return {
     single,
@@ -593,9 +544,6 @@ function openCoordinators({ node, incarnation, local, network }: Opened) {
     coalescedReads,
     increments,
     lostUpdates,
-    agreedCells,
-    backupHold: ofTransactions.backupHold,
-    transactions: new Transactions(single, () => node.memberAbilities.lacking("transactions")),
     nodeOf,
   };
 }

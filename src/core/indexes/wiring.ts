@@ -2,11 +2,11 @@
  * The wiring of secondary indexes: the entries that follow from each commit, their upkeep, and both sides of a query.
  */
 
-import type { FindParts } from "../indexes/find.js";
-import { IndexEntries } from "../indexes/index-entries.js";
-import { IndexPages } from "../indexes/index-pages.js";
-import { IndexUpkeep } from "../indexes/index-upkeep.js";
-import type { NodeBase, NodeParts } from "./wiring.js";
+import type { DynamoCore } from "../dynamo-core.js";
+import type { FindParts } from "./find.js";
+import { IndexEntries } from "./index-entries.js";
+import { IndexPages } from "./index-pages.js";
+import { IndexUpkeep } from "./index-upkeep.js";
 
 export interface IndexParts {
   readonly upkeep: IndexUpkeep;
@@ -14,23 +14,20 @@ export interface IndexParts {
   readonly finds: FindParts;
 }
 
-export function openIndexes(
-  node: NodeBase,
-  opened: Pick<NodeParts, "incarnation" | "local" | "network" | "background" | "coordinators">,
-): IndexParts {
-  const { world, limits, ring, latticeOf } = node;
-  const { incarnation, local, network, background, coordinators } = opened;
+export function openIndexes(core: DynamoCore): IndexParts {
+  const { world, limits, ring, latticeOf } = core;
+  const { incarnation, local, network, background, coordinators } = core;
   const { hybridClock, readiness, acceptorStatus, lostData } = incarnation;
   const { replica } = local;
   const indexEntries = new IndexEntries({ world, ring, latticeOf, onDoubt: (index) => upkeep.doubt(index) });
-  node.derived.add(indexEntries);
+  core.derived.add(indexEntries);
   const upkeep: IndexUpkeep = new IndexUpkeep({
     ...world,
     limits,
     ring,
     hybridClock,
     indexEntries,
-    jobs: node.jobs,
+    jobs: core.jobs,
     onDamaged: (row) => replica.onDamaged(row),
     onDisorder: () => background.storeRebuild.begin(),
   });

@@ -2,12 +2,12 @@
  * The wiring of the feeds: this node's journals and their upkeep, and the coordinator of readers.
  */
 
-import { Feeds } from "../feed/feed.js";
-import { JournalAnswers } from "../feed/journal-answers.js";
-import { JournalUpkeep } from "../feed/journal-upkeep.js";
-import { Journals } from "../feed/journals.js";
+import type { DynamoCore } from "../dynamo-core.js";
 import type { NodeId } from "../ports.js";
-import type { NodeBase, NodeParts } from "./wiring.js";
+import { Feeds } from "./feed.js";
+import { JournalAnswers } from "./journal-answers.js";
+import { JournalUpkeep } from "./journal-upkeep.js";
+import { Journals } from "./journals.js";
 
 export interface FeedParts {
   readonly journals: Journals;
@@ -16,11 +16,9 @@ export interface FeedParts {
   readonly readers: Feeds;
 }
 
-export function openFeeds(
-  node: NodeBase,
-  { incarnation, local, network, coordinators }: Pick<NodeParts, "incarnation" | "local" | "network" | "coordinators">,
-): FeedParts {
-  const { world, limits, ring, config, self, isAlive, latticeOf, requiredAbilities } = node;
+export function openFeeds(core: DynamoCore): FeedParts {
+  const { world, limits, ring, config, self, isAlive, latticeOf, requiredAbilities } = core;
+  const { incarnation, local, network, coordinators } = core;
   const { hybridClock, readiness, horizon } = incarnation;
   const { replica, entryAges } = local;
   const shared = { world, limits, ring, replica, readiness, horizon, entryAges };
@@ -37,9 +35,9 @@ export function openFeeds(
   const answers: JournalAnswers = new JournalAnswers({ ...shared, journals, hybridClock });
   const isReady = (member: NodeId) =>
     member === self ? readiness.rebuilding === 0 : network.peers.readyPartitionsOf(member)?.length === 0;
-  const upkeep = new JournalUpkeep({ ...shared, jobs: node.jobs, journals, isAlive, isReady });
+  const upkeep = new JournalUpkeep({ ...shared, jobs: core.jobs, journals, isAlive, isReady });
   const { many, lists, everyNode } = coordinators;
-  node.derived.add(journals);
+  core.derived.add(journals);
   journals.follow();
   return { journals, answers, upkeep, readers: new Feeds({ many, lists, everyNode, ring }) };
 }

@@ -1,0 +1,74 @@
+/**
+ * The wiring of agreed buckets: the proposer of their cells, transactions, and the background work of both.
+ */
+
+import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import type { DynamoCore, NodeBasics } from "../dynamo-core.js";
+import { AgreedCells } from "./agreed-cells.js";
+import { AGREEMENT, proposeRead, settle } from "./agreement.js";
+import { AgreementJoin } from "./agreement-join.js";
+import { AgreementUpkeep } from "./agreement-upkeep.js";
+import { expiryRefusalFor } from "./expire.js";
+import { ExpirySweep } from "./expiry-sweep.js";
+import { withLateMerges } from "./late-merges.js";
+import { BackupHold } from "./transactions/backup-hold.js";
+import { Transactions } from "./transactions/transactions.js";
+
+/** What each coordinator carries for agreed buckets. It is made before the coordinators, and all the rest after them. */
+export interface AgreementHooks extends Pick<CoordinatorParts, "agreement" | "completing" | "expiryRefusal"> {
+  readonly backupHold: BackupHold;
+}
+
+export interface AgreementParts {
+  readonly agreedCells: AgreedCells;
+  readonly transactions: Transactions;
+  readonly backupHold: BackupHold;
+  readonly join: AgreementJoin;
+  readonly upkeep: AgreementUpkeep;
+  readonly expirySweep: ExpirySweep;
+}
+
+export function agreementHooksOf({ world, memberAbilities }: NodeBasics): AgreementHooks {
+  return {
+    agreement: AGREEMENT,
+    backupHold: new BackupHold(world.clock),
+    completing: new Set(),
+    expiryRefusal: () => expiryRefusalFor(memberAbilities.lacking("agreed-expiry")),
+  };
+}
+
+export function openAgreement(core: DynamoCore, { backupHold }: AgreementHooks): AgreementParts {
+  const { world, limits, ring, jobs, others, isAlive, hasAgreedBuckets, incarnation, local, network } = core;
+  const { hybridClock, readiness, acceptorStatus } = incarnation;
+  const { single } = core.coordinators;
+  const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random: world.random });
+  const background = {
+    ...world,
+    ...local,
+    ...core.background,
+    limits,
+    ring,
+    jobs,
+    rpc: network.rpc,
+    hybridClock,
+    readiness,
+    acceptorStatus,
+    isAlive,
+    canAgree: single.canAgree,
+    isFirstStore: () => incarnation.isFirstStore,
+    isConfirmed: () => network.peers.isConfirmed,
+    settle: (row: Uint8Array) => settle(single, agreedCells, row, limits.requestDeadlineMs),
+  };
+  return {
+    agreedCells,
+    transactions: new Transactions(single, () => core.memberAbilities.lacking("transactions")),
+    backupHold,
+    join: new AgreementJoin(background, others, () => hybridClock.actor, hasAgreedBuckets),
+    upkeep: new AgreementUpkeep(background, hasAgreedBuckets),
+    expirySweep: new ExpirySweep({
+      hybridClock,
+      settle: (row, onEnd) => proposeRead(agreedCells, row, limits.requestDeadlineMs, onEnd),
+      later: single.later,
+    }),
+  };
+}

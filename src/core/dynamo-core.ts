@@ -1,0 +1,64 @@
+/**
+ * What the Dynamo core offers to the features above it: agreement/, feed/ and indexes/. Each of them builds its own parts
+ * from this, in its wiring.ts.
+ */
+
+import type { ClusterConfig } from "./config/cluster.js";
+import type { Limits } from "./config/limits.js";
+import type { AskAllParts } from "./coordinator/ask-all.js";
+import type { CoordinatorParts } from "./coordinator/coordinator.js";
+import type { AnyLattice } from "./crdt/registry.js";
+import type { JobRunner } from "./jobs/runner.js";
+import type { MemberAbilities } from "./membership/member-abilities.js";
+import type { Peers } from "./membership/peers.js";
+import type { NodeId, World } from "./ports.js";
+import type { AntiEntropy } from "./repair/anti-entropy.js";
+import type { StoreRebuild } from "./repair/store-rebuild.js";
+import type { Acceptor } from "./replica/acceptor.js";
+import type { DerivedWrites } from "./replica/derived.js";
+import type { EntryAges } from "./replica/entry-age.js";
+import type { Incarnation } from "./replica/incarnation.js";
+import type { Replica } from "./replica/replica.js";
+import type { RequiredAbilities } from "./replica/required-abilities.js";
+import type { Ring } from "./ring/ring.js";
+import type { Rpc } from "./rpc/rpc.js";
+import type { Turn } from "./turn.js";
+
+/** What all parts of a node use. */
+export interface NodeBasics {
+  readonly turn: Turn;
+  readonly world: World;
+  /** Adds the records that follow from rows to the commits of `world.storage`. */
+  readonly derived: DerivedWrites;
+  readonly jobs: JobRunner;
+  readonly config: ClusterConfig;
+  readonly limits: Limits;
+  readonly ring: Ring;
+  readonly self: NodeId;
+  /** The other members. The list changes with them: see `Peers.setOthers`. */
+  readonly others: NodeId[];
+  readonly isAlive: (node: NodeId) => boolean;
+  readonly memberAbilities: MemberAbilities;
+  readonly requiredAbilities: RequiredAbilities;
+}
+
+export interface DynamoCore extends NodeBasics {
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  readonly hasAgreedBuckets: () => boolean;
+  readonly incarnation: Incarnation;
+  readonly local: { readonly replica: Replica; readonly acceptor: Acceptor; readonly entryAges: EntryAges };
+  readonly network: { readonly rpc: Rpc; readonly peers: Peers };
+  readonly background: {
+    readonly antiEntropy: AntiEntropy;
+    readonly storeRebuild: StoreRebuild;
+    /** A text that changes when this node or the peer begins a new incarnation. */
+    readonly incarnationsWith: (peer: NodeId) => string;
+  };
+  /** The coordinators of single rows, of batches, of listings, and of questions to all nodes. */
+  readonly coordinators: {
+    readonly single: CoordinatorParts;
+    readonly many: CoordinatorParts;
+    readonly lists: CoordinatorParts;
+    readonly everyNode: AskAllParts;
+  };
+}

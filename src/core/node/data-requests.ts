@@ -1,0 +1,103 @@
+/**
+ * Passes each request of a peer that is about stored data to the part that answers it.
+ */
+
+import { unreachable } from "../../util/assert.js";
+import { wereClocksRight } from "../coordinator/repeated-write.js";
+import type { NodeId } from "../ports.js";
+import type { Reply, Request } from "../rpc/messages.js";
+import type { ClusterHold } from "./cluster-hold.js";
+import type { NodeParts } from "./wiring.js";
+
+/** The requests that are about stored data, and not about the cluster and its members. */
+type DataRequest = Exclude<
+  Request,
+  {
+    kind:
+      | "ping"
+      | "ping-request"
+      | "stopping"
+      | "push-pull"
+      | "sync-tokens"
+      | "publish"
+      | "survey"
+      | "log-tell"
+      | "log-ask";
+  }
+>;
+
+export function answerDataRequest(
+  parts: NodeParts,
+  hold: ClusterHold,
+  from: NodeId,
+  request: DataRequest,
+  reply: (reply: Reply) => void,
+): void {
+  const { local, background, coordinators, agreement } = parts;
+  switch (request.kind) {
+    case "read":
+      return reply({ kind: "read-reply", answers: local.replica.read(request.rows) });
+    case "clock-check":
+      return reply({ kind: "clock-check-reply", wereRight: wereClocksRight(coordinators.single, request.sinceUs) });
+    case "merge":
+      local.replica.merge(request.cause, request.entries, (results) => reply({ kind: "merge-reply", results }));
+      return;
+    case "update":
+      local.updateApplier.apply(request.changes, (results) => reply({ kind: "update-reply", results }));
+      return;
+    case "keep-hint":
+      local.hints.keep(request.target, request.entries, (kept) => reply({ kind: "keep-hint-reply", kept }));
+      return;
+    case "sync-shared":
+    case "sync-blocks":
+    case "sync-span":
+    case "sync-fetch":
+      background.antiEntropy.onRequest(from, request, reply);
+      return;
+    case "scan":
+      return reply({ kind: "scan-reply", pages: local.pages.scan(request) });
+    case "range":
+    case "reverse-range":
+      return reply(
+        local.ranges.range(
+          request,
+          from === coordinators.single.self || parts.network.peers.can(from, "unsettled-cells"),
+        ),
+      );
+    case "find":
+      return reply(parts.indexes.pages.find(request));
+    case "journal-read":
+      return parts.feeds.answers.read(request, reply);
+    case "journal-wait":
+      return parts.feeds.answers.wait(from, request, reply);
+    case "before-clear":
+      return reply(local.replica.beforeClear(request.row, coordinators.single.refusal() === undefined));
+    case "raise-clock":
+      coordinators.single.hybridClock.raiseAbove(request.aboveUs, (isRaised) =>
+        reply({ kind: "raise-clock-reply", isRaised }),
+      );
+      return;
+    case "tombstone-vote":
+      return reply(local.tombstones.vote(request.rows));
+    case "prepare":
+      local.acceptor.prepare(request, (answers) => reply({ kind: "agreement-reply", answers }));
+      return;
+    case "accept":
+      local.acceptor.accept(request, (answers) => reply({ kind: "agreement-reply", answers }));
+      return;
+    case "propose":
+      if (!hold.admits(from, request)) return reply({ kind: "refused", reason: "not-ready" });
+      agreement.agreedCells.propose(request, reply);
+      return;
+    case "hold":
+      return hold.onRequest(request, reply);
+    case "agreement-records":
+      agreement.join.onRequest(from, request, reply);
+      return;
+    case "collect-tombstones":
+      local.tombstones.collect(request.actor, request.rows, reply);
+      return;
+    default:
+      unreachable(request);
+  }
+}
