@@ -3,7 +3,6 @@
  * stores the drafts if no key has changed since its read. Otherwise all begins again.
  */
 
-import { setTimeout as pause } from "node:timers/promises";
 import {
   TRANSACTION_BYTES_MAX,
   TRANSACTION_KEYS_MAX,
@@ -17,12 +16,12 @@ import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Claim } from "../http/server/read-budget.js";
 import { type Step, withReplyLimit } from "./command.js";
+import { retryConflicts } from "./conflict-retries.js";
 import type { DeferredReply, Draft } from "./draft.js";
 import { type KeyChanges, runStep, UNREAD, versionIn } from "./key-changes.js";
-import type { KeyTurn } from "./key-turns.js";
 import type { Target } from "./keyspace.js";
-import { FailureRefusal, type NodeRequests } from "./node-requests.js";
-import { Refusal, type Reply, unsupported } from "./reply.js";
+import type { NodeRequests } from "./node-requests.js";
+import { type Refusal, type Reply, unsupported } from "./reply.js";
 import { keepPart } from "./reply-room.js";
 import type { Statistics } from "./statistics.js";
 
@@ -81,21 +80,8 @@ export class AtomicChanges {
   make(change: PaidChange): Promise<Reply[] | undefined> {
     if (!mayWrite(change)) return this.tryOnce(change);
     const turn = this.changes.turns.begin(keysOf(change).map(({ id }) => id));
-    return this.tryUntilMade(change, turn).finally(turn.end);
-  }
-
-  private async tryUntilMade(change: PaidChange, turn: KeyTurn): Promise<Reply[] | undefined> {
-    const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
-    for (let tries = 1; ; tries++) {
-      await turn.wait(tries > 1);
-      try {
-        return await this.tryOnce(change);
-      } catch (thrown) {
-        if (!(thrown instanceof FailureRefusal && thrown.failure.kind === "unmet")) throw thrown;
-        if (performance.now() > untilMs) throw new Refusal("TRYAGAIN others changed these keys all the time");
-        await pause(Math.random() * PAUSE_MS * Math.min(tries, 8));
-      }
-    }
+    const deadlineMs = this.edge.limits.requestDeadlineMs;
+    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, what: "these keys" }, () => this.tryOnce(change));
   }
 
   /** Tells the operator of a command that was too large to be atomic. Its client is not told. */

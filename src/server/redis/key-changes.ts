@@ -17,10 +17,11 @@ import { LargeKeyWarnings } from "../../core/replica/large-keys.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Claim } from "../http/server/read-budget.js";
 import type { Step } from "./command.js";
+import { retryConflicts } from "./conflict-retries.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
 import { contentBesideExpiry, editedJsonOf, lazyValueIn } from "./json-entries.js";
-import { type KeyTurn, KeyTurns } from "./key-turns.js";
+import { KeyTurns } from "./key-turns.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
@@ -82,31 +83,22 @@ export class KeyChanges {
    * key has changed. If the replies are large, only the first jobs are run, and the result is shorter than `jobs`.
    */
   make(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
-    if (target.kind !== "agreed" || jobs[0]?.write === undefined) return this.tryUntilMade(target, jobs);
+    if (target.kind !== "agreed" || jobs[0]?.write === undefined) return this.tryOnce(target, jobs);
     const turn = this.turns.begin([target.id]);
-    return this.tryUntilMade(target, jobs, turn).finally(turn.end);
+    const deadlineMs = this.edge.limits.requestDeadlineMs;
+    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, what: "this key" }, () => this.tryOnce(target, jobs));
   }
 
-  private async tryUntilMade(target: Target, jobs: readonly Job[], turn?: KeyTurn): Promise<(Reply[] | undefined)[]> {
+  private async tryOnce(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {
     const { read, write, claim } = jobs[0] as Job;
-    const untilMs = performance.now() + this.edge.limits.requestDeadlineMs;
-    for (let tries = 1; ; tries++) {
-      if (turn !== undefined) await turn.wait(tries > 1);
-      const view = read === undefined ? UNREAD : await this.requests.read(target, read, claim);
-      const { draft, replies } =
-        isLargeCollection(view) || jobs.some(hasScript)
-          ? await this.workInSlices(target, view, jobs)
-          : this.work(target, view, jobs);
-      try {
-        if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view);
-        for (const { steps } of jobs.slice(0, replies.length)) this.counts.countReads(steps, draft);
-        return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
-      } catch (thrown) {
-        if (!(thrown instanceof FailureRefusal && thrown.failure.kind === "unmet")) throw thrown;
-        if (performance.now() > untilMs) throw new Refusal("TRYAGAIN others changed this key all the time");
-        await new Promise((resolve) => setTimeout(resolve, Math.random() * PAUSE_MS * Math.min(tries, 8)));
-      }
-    }
+    const view = read === undefined ? UNREAD : await this.requests.read(target, read, claim);
+    const { draft, replies } =
+      isLargeCollection(view) || jobs.some(hasScript)
+        ? await this.workInSlices(target, view, jobs)
+        : this.work(target, view, jobs);
+    if (write !== undefined && draft.needsWrite) await this.save(target, write, draft, view);
+    for (const { steps } of jobs.slice(0, replies.length)) this.counts.countReads(steps, draft);
+    return replies.map((later) => later?.map((reply) => (typeof reply === "function" ? reply() : reply)));
   }
 
   private work(target: Target, view: View, jobs: readonly Job[]): Worked {
