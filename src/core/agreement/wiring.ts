@@ -14,6 +14,12 @@ import { withLateMerges } from "./late-merges.js";
 import { BackupHold } from "./transactions/backup-hold.js";
 import { Transactions } from "./transactions/transactions.js";
 
+/**
+ * Upkeep has the time of so many requests to finish a transaction, which takes several rounds of Paxos in a row. With
+ * that of one, slow disks and links would make each of its tries fail at the same step.
+ */
+const SETTLE_DEADLINES = 5;
+
 /** What each coordinator carries for agreed buckets. It is made before the coordinators, and all the rest after them. */
 export interface AgreementHooks extends Pick<CoordinatorParts, "agreement" | "completing" | "expiryRefusal"> {
   readonly backupHold: BackupHold;
@@ -57,7 +63,7 @@ export function openAgreement(core: DynamoCore, { backupHold }: AgreementHooks):
     canAgree: single.canAgree,
     isFirstStore: () => incarnation.isFirstStore,
     isConfirmed: () => network.peers.isConfirmed,
-    settle: (row: Uint8Array) => settle(single, agreedCells, row, limits.requestDeadlineMs),
+    settle: (row: Uint8Array) => settle(single, agreedCells, row, SETTLE_DEADLINES * limits.requestDeadlineMs),
   };
   return {
     agreedCells,

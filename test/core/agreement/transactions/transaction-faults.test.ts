@@ -99,6 +99,14 @@ test("upkeep finishes what nobody meets, and the tombstones of an aborted attemp
   );
 });
 
+test("upkeep drops a lock although its steps together take longer than a request may", () => {
+  const cluster = clusterOf({ commitMs: 30, limits: { requestDeadlineMs: 100, clockSkewMsMax: 100 } });
+  cluster.abandon("n4", "decide", { writes });
+  assert.ok(cluster.hasSlots);
+  cluster.run(90_000);
+  assert.ok(!cluster.hasSlots);
+});
+
 test("a lock whose first key may be lost stays until the loss is accepted", () => {
   const cluster = clusterOf({ replication: 1, partitions: 16, limits: { clockSkewMsMax: 100 } });
   cluster.run(5000);
