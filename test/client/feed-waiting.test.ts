@@ -61,6 +61,23 @@ test("murmur changes begins with small pages, so that a run that is cut short ha
   assert.deepEqual([...limits.slice(0, 6), limits.at(-1)], [1, 1, 2, 3, 4, 6, 1000]);
 });
 
+test("a small page of duplicates does not make a feed seem idle, but a full one moves the cursor", async (context) => {
+  const { node, bucket } = await setUp(context);
+  for (const [limit, expected] of [
+    [undefined, ["a", "b", "idle"]],
+    [1, ["a", "idle", "b", "idle"]],
+  ] as const) {
+    const keys = [..."aabb"];
+    node.instead = (_asked, response) =>
+      reply(response, 200, { changes: [{ kind: "delete", key: keys.shift() }], next: "c", hasMore: keys.length > 0 });
+    const seen: string[] = [];
+    for await (const change of bucket.changes({ after: "c", limit, follow: false })) {
+      seen.push("key" in change ? change.key : change.kind);
+    }
+    assert.deepEqual(seen, expected);
+  }
+});
+
 test("the watch of a row that is too far behind begins anew", () => {
   const backlog = new Backlog();
   for (let cell = 0; cell < BACKLOG_MAX + 5; cell++) backlog.add({ kind: "put", sort: String(cell) });

@@ -2,7 +2,7 @@
  * `bucket.changes()`: reads the pages of a feed, drops duplicates, and gives each change a cursor that is safe to keep.
  */
 import { createHash } from "node:crypto";
-import { PageGrowth } from "../../util/page-growth.js";
+import { PAGE_CHANGES_MAX, PageGrowth } from "../../util/page-growth.js";
 import { checkKey, checkText } from "../arguments.js";
 import { closable } from "../closable.js";
 import { badRequest, MurmurError } from "../errors.js";
@@ -46,7 +46,9 @@ async function* readChanges<Value>(
     }
     const { next, lagMs } = page;
     const fresh = page.changes.filter((answer) => yielded.add(answer));
-    if (fresh.length === 0) yield { kind: "idle", cursor: next, lagMs };
+    // The first pages are so small that they often have only duplicates. A caller would take an `idle` for the end.
+    const isCutShort = page.hasMore && page.changes.length > 0 && asked.limit < (options.limit ?? PAGE_CHANGES_MAX);
+    if (fresh.length === 0 && !isCutShort) yield { kind: "idle", cursor: next, lagMs };
     for (const [index, answer] of fresh.entries()) {
       if (signal?.aborted) throw signal.reason;
       // A page has one cursor. A reader that stops within it has to get the whole page again.
