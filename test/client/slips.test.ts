@@ -92,6 +92,24 @@ describe("slips on a node", () => {
     await assert.rejects(db.transaction(careless), NOT_AWAITED);
   });
 
+  test("the promise of a read is not taken for an empty list or for a text", async () => {
+    const key = await newAccount();
+    const many = (tx: Transaction) => tx.getMany(bucket, [{ key, sort }]) as unknown as { value?: number }[];
+    const slips = [
+      (tx: Transaction) => many(tx)[0]?.value ?? 0,
+      (tx: Transaction) => (many(tx).length > 0 ? 100 : 0),
+      (tx: Transaction) => tx.get(bucket, key, { sort }) as unknown as number,
+    ];
+    for (const slip of slips) {
+      const careless = async (tx: Transaction) => {
+        await tx.get(bucket, key, { sort });
+        tx.put(bucket, key, slip(tx) + 1, { sort });
+      };
+      await assert.rejects(db.transaction(careless), NOT_AWAITED);
+    }
+    assert.equal(await balanceOf(key), 100);
+  });
+
   const nested: Write = (key) => db.transaction((tx) => add(tx, key, -5));
   const update: Write = (key) => accounts.update<number>(key, (value = 0) => value - 5, { sort });
   const spoilers: Record<string, Write> = {

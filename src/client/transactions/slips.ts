@@ -31,11 +31,22 @@ export function forgottenAwait(hasCommitted: boolean): BadRequestError {
 
 const NOT_AWAITED: PropertyDescriptor = {
   get() {
-    throw badRequest("tx.get returns a promise; await it before you use its result");
+    throw badRequest("tx.get and tx.getMany return a promise; await it before you use its result");
   },
 };
 
 /** Without this guard, `tx.get(…).value ?? 0` would take a full account for an empty one. */
 export function guardedRead<Read>(read: Promise<Read>): Promise<Read> {
-  return Object.defineProperties(read, { found: NOT_AWAITED, value: NOT_AWAITED, version: NOT_AWAITED });
+  return Object.defineProperties(read, {
+    found: NOT_AWAITED,
+    value: NOT_AWAITED,
+    version: NOT_AWAITED,
+    valueOf: NOT_AWAITED,
+  });
+}
+
+/** The same guard for a list of `count` reads, as in `tx.getMany(…)[0]?.value ?? 0`. */
+export function guardedReads<Read>(reads: Promise<Read[]>, count: number): Promise<Read[]> {
+  for (let index = 0; index < count; index++) Object.defineProperty(reads, index, NOT_AWAITED);
+  return Object.defineProperty(reads, "length", NOT_AWAITED);
 }

@@ -11,7 +11,7 @@ import { siblingOf } from "../values.js";
 import { atMost, pause } from "../waiting.js";
 import { checkedKey, checkFields, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
 import { commit, readTogether, type Stored } from "./requests.js";
-import { forgottenAwait, guardedRead, spoiledRead } from "./slips.js";
+import { forgottenAwait, guardedRead, guardedReads, spoiledRead } from "./slips.js";
 import type {
   Transaction,
   TransactionDeleteOptions,
@@ -132,7 +132,14 @@ class Run implements Transaction {
     return read as TransactionRead<Value>;
   }
 
-  async getMany<Value>(
+  getMany<Value>(
+    bucket: string,
+    keys: readonly (string | Omit<TransactionKey, "bucket">)[],
+  ): Promise<TransactionRead<Value>[]> {
+    return guardedReads(this.readMany<Value>(bucket, keys), Array.isArray(keys) ? keys.length : 0);
+  }
+
+  private async readMany<Value>(
     bucket: string,
     keys: readonly (string | Omit<TransactionKey, "bucket">)[],
   ): Promise<TransactionRead<Value>[]> {
