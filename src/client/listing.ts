@@ -236,12 +236,12 @@ const BOUNDS = ["from", "to", "prefix"] as const;
 /** Refuses a selection that has too many cells by mistake, such as by a variable without a value. */
 function checkRemoval(call: "deleteCells" | "deleteAllCells" | "clearCells", options: CellSelection): void {
   checkOptions(call, options);
-  const isUnset = (bound: (typeof BOUNDS)[number]) =>
-    bound === "prefix" ? (options.prefix ?? "") === "" : options[bound] === undefined;
-  const isAll = BOUNDS.every(isUnset);
+  const isAll = options.from === undefined && options.to === undefined && (options.prefix ?? "") === "";
   // A loop over pages passes the `next` of the last one as `from`, and has none at first.
   const mayBeUnset = call === "deleteCells" && !isAll ? "from" : undefined;
-  const unset = BOUNDS.find((bound) => bound in options && bound !== mayBeUnset && isUnset(bound));
+  const unset = BOUNDS.find(
+    (bound) => bound in options && bound !== mayBeUnset && (isAll || options[bound] === undefined),
+  );
   if (unset === undefined) return;
   const what = options[unset] === "" ? "empty" : String(options[unset]);
   const cells = isAll ? "all cells" : "all cells within the other bounds";

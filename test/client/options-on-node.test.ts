@@ -178,7 +178,7 @@ test("ranges of registers are cleared by the client, the command and HTTP, and o
     assert.equal((await murmur([...words, "--node", node.httpUrl])).code, 2, words.join(" "));
   for (const call of ["clearCells", "deleteAllCells", "deleteCells"] as const) {
     await assert.rejects(queue[call]("queue", { from: "0", to: undefined }), /to is undefined, and all cells within/);
-    await assert.rejects(queue[call]("queue", { to: "z", prefix: "" }), /prefix is empty/);
+    await assert.doesNotReject(queue[call]("another queue", { to: "z", prefix: "" }));
   }
   await assert.rejects(queue.clearCells("queue", { from: undefined, to: "z" }), /from is undefined/);
   assert.equal((await queue.deleteCells("queue", { from: undefined, to: "!" })).deleted, 0);
