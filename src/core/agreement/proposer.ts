@@ -118,6 +118,9 @@ export class Proposer {
   /** Begins to decide the requests. `promised` is what the last proposer of this cell has left, if anything. */
   begin(promised: PromisedBallot | undefined): void {
     if (promised?.step !== this.acceptors.step || this.isSent) return this.tryAgain();
+    // Acceptors check only ballots against their clocks. Under the old ballot they would take a version from a wrong
+    // clock, and then refuse all later ballots, which must be above that version.
+    if (this.isInFuture(this.waiting.at(-1)?.request.version)) return this.tryAgain();
     const { ballot } = promised;
     const known = agreed.decode(promised.state);
     if (this.lacksClockFor(known)) return this.fail(CLOCK_OFF);

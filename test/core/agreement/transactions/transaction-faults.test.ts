@@ -235,3 +235,21 @@ test("a transaction commits beside readers although its steps take longer than t
   assert.equal(kindOf(cluster.transact("n4", { writes, deadlineMs: 10_000 })), "ok");
   assert.ok(cluster.total("murmur_transaction_conflicts_total") > 0);
 });
+
+test("a coordinator whose clock has just jumped ahead leaves no lock or version that blocks a key until that time", () => {
+  for (const isTransaction of [true, false]) {
+    const cluster = clusterOf();
+    // The proposers now hold promises, with which their next changes need no new ballot.
+    for (const key of KEYS) assert.ok(cluster.put("n1", key, "1").ok);
+    cluster.nodeClock("n4").jump(3_600_000);
+    if (isTransaction) cluster.transact("n4", { writes });
+    else cluster.put("n4", "a", VALUE);
+    cluster.nodeClock("n4").jump(-3_600_000);
+    for (const node of cluster.ids) {
+      cluster.crash(node);
+      cluster.start(node);
+      cluster.run(5000);
+    }
+    for (const key of KEYS) assert.equal(kindOf(cluster.put("n1", key, "2")), "ok", `${key} ${isTransaction}`);
+  }
+});
