@@ -32,7 +32,10 @@ export class BudgetedReads {
   constructor(
     private readonly node: NodeApi,
     private readonly budget: ReadBudget,
-    private readonly limits: Pick<Limits, "batchAnswerBytesMax" | "valueBytesMax">,
+    private readonly limits: Pick<
+      Limits,
+      "batchAnswerBytesMax" | "valueBytesMax" | "stateBytesMax" | "syncBatchBytesMax"
+    >,
   ) {}
 
   readonly read: NodeApi["read"] = (request, done) => this.fetch(new KeyPlan(this.node, request), done);
@@ -80,7 +83,10 @@ export class BudgetedReads {
     const sizeOf = (page: ChangesOutcome) =>
       page.ok ? bytesOf(page.changes.filter((each) => each.kind === "state")) : undefined;
     const waitMs = request.deadlineMs * WAITING_SHARE;
-    this.fetchMany({ waitMs, idleMs: request.waitMs, run, sizeOf, refused: () => noRoom() }, done);
+    // A page needs the reply of every journal, so a bound without room for them would stop the feed of a large cluster.
+    const journalBytesMax = this.limits.syncBatchBytesMax + this.limits.stateBytesMax;
+    const bytesMax = this.manyBytesMax + this.node.peers.members().length * journalBytesMax;
+    this.fetch({ bytesMax, waitMs, idleMs: request.waitMs, run, sizeOf, refused: () => noRoom() }, done);
     return () => endWait?.();
   };
 
@@ -124,8 +130,12 @@ export class BudgetedReads {
     this.fetch(plan, done);
   }
 
+  private get manyBytesMax(): number {
+    return Math.max(FETCHED_BYTES_MIN, 2 * this.limits.batchAnswerBytesMax);
+  }
+
   private fetchMany<Outcome>(plan: FetchPlan<Outcome>, done: (outcome: Outcome) => void): void {
-    this.fetch({ bytesMax: Math.max(FETCHED_BYTES_MIN, 2 * this.limits.batchAnswerBytesMax), ...plan }, done);
+    this.fetch({ bytesMax: this.manyBytesMax, ...plan }, done);
   }
 
   private fetch<Outcome>(plan: FetchPlan<Outcome>, done: (outcome: Outcome) => void): void {
