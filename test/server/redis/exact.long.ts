@@ -90,6 +90,7 @@ test("exact keys at three nodes", async (context) => {
     await cluster.partition(["n1"], ["n2", "n3"]);
     await eventually(async () => (await weak.ask("SENTINEL get-master-addr-by-name any")) === null);
     await weak.expect(["SENTINEL masters", /flags,s_down,o_down,master/], ["ROLE", /^slave/]);
+    await weak.expect(["INFO replication", /role:slave/], ["HELLO 2", /role,replica/]);
     for (const commands of [["GET k"], ["MGET a b"], ["MSET a 1 b 2"], ["WATCH k"], ["MULTI", "INCR a", "EXEC"]]) {
       const client = await open();
       assert.match(String((await client.pipeline(commands)).at(-1)), /^-NOREPLICAS/);

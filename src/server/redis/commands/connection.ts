@@ -10,7 +10,7 @@ import { mapOf, OK, type Protocol, Refusal, type Reply, status, unsupported } fr
 import type { Session } from "../session.js";
 import { CLIENT, checkedName } from "./client.js";
 import { REDIS_VERSION } from "./info.js";
-import { role } from "./sentinel.js";
+import { isCutOff, role } from "./sentinel.js";
 
 async function hello(session: Session, [version, ...rest]: readonly string[]): Promise<Reply> {
   if (version !== undefined && version !== "2" && version !== "3")
@@ -27,7 +27,7 @@ async function hello(session: Session, [version, ...rest]: readonly string[]): P
     proto,
     id,
     mode: "standalone",
-    role: "master",
+    role: isCutOff(session.node.edge) ? "replica" : "master",
     modules: [],
   };
   return mapOf(Object.entries(facts));

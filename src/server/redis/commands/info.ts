@@ -9,6 +9,7 @@ import type { Args, Commands } from "../command.js";
 import { estimateKeys } from "../key-estimates.js";
 import { mapOf, type Reply, unsupported } from "../reply.js";
 import type { Session } from "../session.js";
+import { isCutOff } from "./sentinel.js";
 
 /** The release of Redis whose commands these are. Libraries choose by it what they send. */
 export const REDIS_VERSION = "7.0.0";
@@ -81,7 +82,7 @@ const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<F
     pubsub_channels: edge.node.pubsub.topics("channel").size,
     pubsub_patterns: edge.node.pubsub.topics("pattern").size,
   }),
-  Replication: () => ({ role: "master", connected_slaves: 0 }),
+  Replication: ({ node }) => ({ role: isCutOff(node.edge) ? "slave" : "master", connected_slaves: 0 }),
   CPU: () => ({ used_cpu_sys: process.cpuUsage().system / 1e6, used_cpu_user: process.cpuUsage().user / 1e6 }),
   Commandstats: commandStats,
   Cluster: () => ({ cluster_enabled: 0 }),

@@ -23,7 +23,7 @@ const COMMON_NAME = "onemaster";
 /** The refusal of a command that has lacked replicas, for all of its keys or for some. */
 const LACKS_REPLICAS = /^(INCOMPLETE .*)?NOREPLICAS /;
 
-function isCutOff({ reports }: Edge): boolean {
+export function isCutOff({ reports }: Edge): boolean {
   return reports.cutOff() !== undefined;
 }
 
