@@ -8,7 +8,7 @@ import type { BucketConfig, ClusterConfig, NodeConfig } from "../../core/config/
 import { DEFAULT_LIMITS, type Limits } from "../../core/config/limits.js";
 import { fieldsOf } from "../../core/membership/shared-settings.js";
 import type { FileSettings, SettingsReport } from "../http/reports/settings-reports.js";
-import { declarationOf } from "./new-bucket.js";
+import { declarationOf } from "./bucket-declaration.js";
 
 type Fields = FileSettings["general"];
 

@@ -1,12 +1,5 @@
-/**
- * The settings of a bucket that is created while the cluster runs. They are read as a line of a cluster file, so both
- * ways have the same rules and the same defaults.
- */
-import { isDeepStrictEqual } from "node:util";
-import { stringify } from "yaml";
 import type { BucketConfig, ClusterConfig, Consistency } from "../../core/config/cluster.js";
 import type { LayoutMember } from "../../core/ring/layout.js";
-import { durationText } from "../../util/text.js";
 import { parseClusterFile } from "./cluster-file.js";
 
 /**
@@ -39,24 +32,4 @@ export function newBucket(
   }
   const sentences = read.map(({ key, sentence }) => `${key.replace("buckets.bucket.", "")}: ${sentence}`);
   return sentences.join("; ").replaceAll("remove the line", "leave it out");
-}
-
-/**
- * The line of a cluster file that declares a created bucket, without the settings that it inherits. Such a line
- * replaces all settings of the bucket, and no node starts with one that lacks its type.
- */
-export function declarationOf(name: string, bucket: BucketConfig, defaults: BucketConfig): string {
-  const { type, cells, isAgreed, replication, consistency, ttlMs, coalesceMs, clientStamps, inherits } = bucket;
-  const levels = (["read", "write"] as const).filter((use) => !isAgreed && !inherits?.includes(use));
-  const fields = {
-    type,
-    cells,
-    writes: isAgreed ? "agreed" : undefined,
-    replication: isDeepStrictEqual(replication, defaults.replication) ? undefined : replication,
-    consistency: levels.length === 0 ? undefined : Object.fromEntries(levels.map((use) => [use, consistency[use]])),
-    ttl: ttlMs === undefined ? undefined : durationText(ttlMs),
-    coalesce: coalesceMs === undefined ? undefined : durationText(coalesceMs),
-    clientStamps: clientStamps || undefined,
-  };
-  return `${name}: ${stringify(fields, { collectionStyle: "flow", lineWidth: 0 }).trim()}`;
 }
