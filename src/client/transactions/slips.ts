@@ -47,6 +47,6 @@ export function guardedRead<Read>(read: Promise<Read>): Promise<Read> {
 
 /** The same guard for a list of `count` reads, as in `tx.getMany(…)[0]?.value ?? 0`. */
 export function guardedReads<Read>(reads: Promise<Read[]>, count: number): Promise<Read[]> {
-  for (let index = 0; index < count; index++) Object.defineProperty(reads, index, NOT_AWAITED);
+  for (let index = 0; index < count; index++) void Object.defineProperty(reads, index, NOT_AWAITED);
   return Object.defineProperty(reads, "length", NOT_AWAITED);
 }
