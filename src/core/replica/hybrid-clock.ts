@@ -45,13 +45,15 @@ interface ClockRecord {
   readonly isUnchecked: boolean;
   /** The files in which the record was written; undefined in the older format. See `Storage.identity`. */
   readonly identity: string | undefined;
+  /** See `HybridClock.upgradedAtUs`. Releases up to 0.3.0 ignore it, and write the record without it at their start. */
+  readonly upgradedAtUs: number | undefined;
 }
 
-function putClockRecord(record: ClockRecord & { readonly identity: string }): Write {
+function putClockRecord(record: ClockRecord & { readonly identity: string; readonly upgradedAtUs: number }): Write {
   const { actor, boundUs, bootId, isStopped, isLazy, isUnchecked, identity } = record;
   const flags = (isStopped ? STOPPED : 0) | (isLazy ? LAZY : 0) | (isUnchecked ? UNCHECKED : 0);
   const writer = new Writer().u8(RECORD_FORMAT).u64(actor).u53(boundUs).u8(flags);
-  return ownRecord(RECORD_KEY, writer.text(bootId).text(identity).finish());
+  return ownRecord(RECORD_KEY, writer.text(bootId).text(identity).u53(record.upgradedAtUs).finish());
 }
 
 function readClockRecord(storage: Storage): ClockRecord | undefined {
@@ -76,6 +78,7 @@ function readClockRecord(storage: Storage): ClockRecord | undefined {
     isLazy: (flags & LAZY) !== 0,
     isUnchecked: (flags & UNCHECKED) !== 0,
     identity: format === RECORD_FORMAT ? reader.text() : undefined,
+    upgradedAtUs: reader.remaining > 0 ? reader.u53() : undefined,
   };
 }
 
@@ -121,6 +124,11 @@ export class HybridClock {
    * incomplete. False again when a scrub has read all rows. An orderly stop does not change this.
    */
   isUnchecked: boolean;
+  /**
+   * Since when no release up to 0.3.0 has run on this store. Those write rows without the records that later releases
+   * derive from them, so such records name this time, and hold only while it stays the same.
+   */
+  readonly upgradedAtUs: number;
   /** The highest stamp given out above an insane one, and its actor. Neither may influence the clock. */
   private aheadUs = 0;
   private aheadActor: Actor;
@@ -141,6 +149,7 @@ export class HybridClock {
     const record = readClockRecord(world.storage);
     const wasKilled = record !== undefined && !record.isStopped;
     this.isUnchecked = wasKilled || record?.isUnchecked === true;
+    this.upgradedAtUs = record?.upgradedAtUs ?? Math.max(0, this.wallUs());
     const powerLost = wasKilled && record?.bootId !== world.bootId;
     const isCopy = record?.identity !== undefined && record.identity !== world.storage.identity();
     // The setting of the former process counts too: it may have been changed because writes were lost.
@@ -397,7 +406,7 @@ export class HybridClock {
 
   private record(boundUs: number, isStopped: boolean): Write {
     const { present: actor, isUnchecked, world } = this;
-    const ending = { isStopped, isLazy: this.durability === "os", isUnchecked };
+    const ending = { isStopped, isLazy: this.durability === "os", isUnchecked, upgradedAtUs: this.upgradedAtUs };
     return putClockRecord({ actor, boundUs, ...ending, bootId: world.bootId, identity: world.storage.identity() });
   }
 }
