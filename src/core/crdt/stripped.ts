@@ -1,0 +1,65 @@
+/**
+ * Stripped states: what is left of a state when its expired values have given back their bytes.
+ *
+ * A stripped state is above its original in the lattice, so it spreads by ordinary merges, and it supersedes the same
+ * writes as the original. It needs no encoding of its own, so nodes of earlier releases merge it alike.
+ *
+ *   register  a tombstone with the stamp and the expiry of the value. Of two equal stamps the higher bytes win.
+ *   siblings  the context without the values.
+ *   redis     a tombstone that ends the expired lives, as the next edit of the key would write it.
+ *
+ * Counters, sets and maps do not expire, and an agreed state changes only by agreement.
+ */
+import { NO_BYTES } from "../../util/bytes.js";
+import { mayHaveIds } from "./idempotency.js";
+import { redis, withoutExpired } from "./redis.js";
+import { type Register, register } from "./register.js";
+import type { AnyLattice } from "./registry.js";
+import { type Siblings, siblings } from "./siblings.js";
+import { CLIENT } from "./stamp.js";
+
+const BEFORE_ALL_EXPIRIES = Number.NEGATIVE_INFINITY;
+const AFTER_ALL_EXPIRIES = Number.MAX_SAFE_INTEGER;
+
+/**
+ * The encoded state without its values, or undefined if it cannot be stripped or would get no smaller. Idempotency keys
+ * stay. Throws MalformedBytes if `encoded` is no state of this lattice.
+ *
+ * This function asks no clock, and the result has no value at any time. So it may be stored only when all owners have
+ * found the state expired.
+ */
+export function strippedState(lattice: AnyLattice, encoded: Uint8Array): Uint8Array | undefined {
+  const removalOf = REMOVALS.get(lattice.name);
+  if (removalOf === undefined) return undefined;
+  const state = lattice.decode(encoded);
+  if (lattice.isAbsent(state, BEFORE_ALL_EXPIRIES) || !lattice.isAbsent(state, AFTER_ALL_EXPIRIES)) return undefined;
+  // Another value may have the same stamp if a client chose it, and the tombstone would win over that one too.
+  if (lattice.lastStamp(state)?.actor === CLIENT) return undefined;
+  const stripped = lattice.encode(lattice.merge(state, removalOf(lattice, state, encoded)));
+  return stripped.length < encoded.length ? stripped : undefined;
+}
+
+/** Makes the state that removes the values of `state` in a merge, and nothing else. */
+type RemovalOf = (lattice: AnyLattice, state: unknown, encoded: Uint8Array) => unknown;
+
+const REMOVALS = new Map<string, RemovalOf>([
+  [register.name, removalOfRegister],
+  [siblings.name, removalOfSiblings],
+  [redis.name, removalOfRedis],
+]);
+
+function removalOfRegister(lattice: AnyLattice, state: unknown): Register {
+  const stamp = lattice.lastStamp(state);
+  const expiresAtMs = lattice.view(state, BEFORE_ALL_EXPIRIES).contents[0]?.expiresAtMs;
+  return stamp && { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs };
+}
+
+function removalOfSiblings(lattice: AnyLattice, state: unknown): Siblings {
+  return { context: lattice.view(state, AFTER_ALL_EXPIRIES).context, store: [] };
+}
+
+/** Redis' clients send no idempotency keys, so the few states that have some are left as they are. */
+function removalOfRedis(lattice: AnyLattice, _state: unknown, encoded: Uint8Array): unknown {
+  if (mayHaveIds(encoded)) return lattice.bottom;
+  return lattice.decode(redis.encode(withoutExpired(redis.decode(encoded), AFTER_ALL_EXPIRIES)));
+}
