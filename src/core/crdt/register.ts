@@ -7,7 +7,8 @@
  * core/coordinator/write.ts), and lost updates are counted.
  *
  * A delete writes a value too, the tombstone. Expiry is a function of state and
- * time and never changes a state, so replicas do not diverge because of it.
+ * time, so replicas do not diverge because of it. stripped.ts says how an
+ * expired value gives back its bytes.
  */
 import { compareBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { contextUpTo, EMPTY_CONTEXT } from "./causal-context.js";
@@ -79,6 +80,11 @@ function encode(state: Register): Uint8Array {
   writeStamp(writer, state.stamp);
   if (state.expiresAtMs !== undefined) writer.u53(state.expiresAtMs);
   return writer.shortText(contentType).raw(value).finish();
+}
+
+/** Whether an encoded state is a register that has a value with an expiry. It looks at the first two bytes only. */
+export function isExpiringRegister(encoded: Uint8Array): boolean {
+  return encoded[0] === TAG && encoded[1] === HAS_EXPIRY;
 }
 
 /** The last content type in ASCII that was decoded. Most values have the same as the one before. */

@@ -10,13 +10,14 @@
  *
  * Counters, sets and maps do not expire, and an agreed state changes only by agreement.
  */
-import { NO_BYTES } from "../../util/bytes.js";
+import { equalBytes, MalformedBytes, NO_BYTES } from "../../util/bytes.js";
+import { ClearMark } from "./clear-mark.js";
 import { mayHaveIds } from "./idempotency.js";
 import { redis, withoutExpired } from "./redis.js";
-import { type Register, register } from "./register.js";
+import { isExpiringRegister, type Register, register } from "./register.js";
 import type { AnyLattice } from "./registry.js";
 import { type Siblings, siblings } from "./siblings.js";
-import { CLIENT } from "./stamp.js";
+import { CLIENT, type Stamp } from "./stamp.js";
 
 const BEFORE_ALL_EXPIRIES = Number.NEGATIVE_INFINITY;
 const AFTER_ALL_EXPIRIES = Number.MAX_SAFE_INTEGER;
@@ -29,14 +30,59 @@ const AFTER_ALL_EXPIRIES = Number.MAX_SAFE_INTEGER;
  * found the state expired.
  */
 export function strippedState(lattice: AnyLattice, encoded: Uint8Array): Uint8Array | undefined {
+  return strippedBy(lattice, encoded, AFTER_ALL_EXPIRIES);
+}
+
+/** Like `strippedState`, but only for a state whose values have all expired by `nowMs`. */
+function strippedBy(lattice: AnyLattice, encoded: Uint8Array, nowMs: number): Uint8Array | undefined {
   const removalOf = REMOVALS.get(lattice.name);
   if (removalOf === undefined) return undefined;
   const state = lattice.decode(encoded);
-  if (lattice.isAbsent(state, BEFORE_ALL_EXPIRIES) || !lattice.isAbsent(state, AFTER_ALL_EXPIRIES)) return undefined;
+  if (lattice.isAbsent(state, BEFORE_ALL_EXPIRIES) || !lattice.isAbsent(state, nowMs)) return undefined;
   // Another value may have the same stamp if a client chose it, and the tombstone would win over that one too.
   if (lattice.lastStamp(state)?.actor === CLIENT) return undefined;
   const stripped = lattice.encode(lattice.merge(state, removalOf(lattice, state, encoded)));
   return stripped.length < encoded.length ? stripped : undefined;
+}
+
+/** A register stripped if it has expired by `nowMs`, and otherwise `encoded` ITSELF. This is for readers, not for storing. */
+export function strippedIfExpired(lattice: AnyLattice, encoded: Uint8Array, nowMs: number): Uint8Array {
+  if (!isExpiringRegister(encoded) && !mayHaveIds(encoded)) return encoded;
+  return unlessMalformed(() => strippedBy(lattice, encoded, nowMs)) ?? encoded;
+}
+
+/** Whether a state is a stripped register. Stripped states of the other types look like deleted ones. */
+export function isStrippedRegister(lattice: AnyLattice, state: unknown): boolean {
+  if (lattice.name !== register.name || state instanceof ClearMark) return false;
+  const stamp = lattice.isAbsent(state, BEFORE_ALL_EXPIRIES) ? lattice.lastStamp(state) : undefined;
+  // Of the states with this stamp, only a stripped one is not below the stripped one with the earliest expiry.
+  return stamp !== undefined && lattice.merge(state, strippedRegister(stamp, 0)) === state;
+}
+
+/** The write of an encoded state. `before` may cost a read of the disk. */
+interface Replacement {
+  readonly after: Uint8Array | undefined;
+  before(): Uint8Array | undefined;
+}
+
+/** Whether a write does nothing but strip values that have expired by `nowMs`. */
+export function isOnlyStripping(lattice: AnyLattice, write: Replacement, nowMs: number): boolean {
+  const { after } = write;
+  if (after === undefined || !REMOVALS.has(lattice.name)) return false;
+  const stripped = unlessMalformed(() => {
+    const before = lattice.isAbsent(lattice.decode(after), BEFORE_ALL_EXPIRIES) ? write.before() : undefined;
+    return before && strippedBy(lattice, before, nowMs);
+  });
+  return stripped !== undefined && equalBytes(stripped, after);
+}
+
+function unlessMalformed(strip: () => Uint8Array | undefined): Uint8Array | undefined {
+  try {
+    return strip();
+  } catch (error) {
+    if (error instanceof MalformedBytes) return undefined;
+    throw error;
+  }
 }
 
 /** Makes the state that removes the values of `state` in a merge, and nothing else. */
@@ -51,7 +97,11 @@ const REMOVALS = new Map<string, RemovalOf>([
 function removalOfRegister(lattice: AnyLattice, state: unknown): Register {
   const stamp = lattice.lastStamp(state);
   const expiresAtMs = lattice.view(state, BEFORE_ALL_EXPIRIES).contents[0]?.expiresAtMs;
-  return stamp && { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs };
+  return stamp && strippedRegister(stamp, expiresAtMs);
+}
+
+function strippedRegister(stamp: Stamp, expiresAtMs: number | undefined): Register {
+  return { stamp, tombstone: true, contentType: "", value: NO_BYTES, expiresAtMs };
 }
 
 function removalOfSiblings(lattice: AnyLattice, state: unknown): Siblings {

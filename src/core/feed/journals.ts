@@ -3,12 +3,14 @@
  * entry in its own batch, whatever has caused it.
  *
  * The removal of a record is no change: the row was handed over, or its tombstone or its clear has had an entry before.
+ * Nor is the stripping of an expired value, whose readers were told its expiry.
  */
 
 import { MalformedBytes } from "../../util/bytes.js";
 import { type ClearedRange, ClearMark, containsRange, isMarkState, type SortRange } from "../crdt/clear-mark.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { compareStamps } from "../crdt/stamp.js";
+import { isOnlyStripping, isStrippedRegister } from "../crdt/stripped.js";
 import type { Clock, Log, Storage, StorageError, Write } from "../ports.js";
 import type { Deriver, RecordChange } from "../replica/derived.js";
 import type { EntryAges } from "../replica/entry-age.js";
@@ -88,7 +90,7 @@ export class Journals implements Deriver {
       for (const cleared of newlyCleared(change.before(), after)) {
         end = journal.append({ key, sort, cleared, copiedUs: undefined }, entryAges.nowUs(), batch);
       }
-    } else if (after !== undefined && !isOnlyTransactionStep(this.parts.storage, change)) {
+    } else if (after !== undefined && !isOnlyTransactionStep(this.parts.storage, change) && !this.isStripping(change)) {
       const copiedUs = replica.isOwnAndReady(row) ? undefined : this.timeOfValue(bucket, after);
       end = journal.append({ key, sort, cleared: undefined, copiedUs }, entryAges.nowUs(), batch);
     }
@@ -103,6 +105,11 @@ export class Journals implements Deriver {
       journal.durable = end;
       this.parts.onEntry(journal.feed, key);
     }
+  }
+
+  private isStripping(change: RecordChange): boolean {
+    const { latticeOf, entryAges } = this.parts;
+    return isOnlyStripping(latticeOf(change.bucket), change, entryAges.nowUs() / 1000);
   }
 
   private open(feed: number, bucket: string): Journal {
@@ -144,7 +151,7 @@ export class Journals implements Deriver {
     const lattice = this.parts.latticeOf(bucket);
     try {
       const state = lattice.decode(encoded);
-      const isDeleted = lattice.view(state, 0).contents.length === 0;
+      const isDeleted = lattice.view(state, 0).contents.length === 0 && !isStrippedRegister(lattice, state);
       return isDeleted ? undefined : lattice.lastStamp(state)?.timeUs;
     } catch (error) {
       if (error instanceof MalformedBytes) return undefined;
