@@ -30,6 +30,8 @@ export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | 
 
 export interface JsonAnswer {
   readonly json: unknown;
+  /** The size of the answer's body. */
+  readonly bytes: number;
   readonly from: Endpoint;
   /** Another attempt may have been applied, whatever this answer says. */
   readonly isUnknown: boolean;
@@ -55,8 +57,9 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
       if (status === 400 && call.hasNewParameter) return refusalOfOldNode(body, from) ?? false;
       const json = status === 200 ? parsedAnswer(body) : undefined;
       if (json === undefined) return false;
-      const refusal = call.refusalIn?.({ json, from, isUnknown });
-      if (refusal === undefined) resolve({ json, from, isUnknown });
+      const answer = { json, bytes: body.length, from, isUnknown };
+      const refusal = call.refusalIn?.(answer);
+      if (refusal === undefined) resolve(answer);
       return refusal ?? true;
     };
     const what = { kind: "bulk", isWrite, owners, mayHedge: false, isIdempotent, clock, waitsUntilMs } as const;

@@ -58,7 +58,7 @@ export interface Found<Value = unknown> extends Omit<GetResult<Value>, "found" |
 
 /** One page of a query. */
 export interface FoundPage<Value = unknown> {
-  /** The keys that match, in the order of the index. There may be fewer than `limit`, or none, before the last page. */
+  /** The keys that match, in the order of the index. Large values or the end of `timeoutMs` can cut a page short. */
   readonly items: readonly Found<Value>[];
   /** Give this as `after` to get the next page. Undefined after the last page. */
   readonly next: string | undefined;

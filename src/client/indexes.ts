@@ -5,6 +5,7 @@ import { hedgeOf, levelOf } from "./arguments.js";
 import { closable } from "./closable.js";
 import { askAny } from "./cluster-call.js";
 import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { type NodePage, pagesToFill } from "./filled-page.js";
 import type { FindOptions, Found, FoundPage, Index } from "./index-types.js";
 import { kindOf } from "./json.js";
 import { badAnswer, checkLimit, checkTexts, isSmallLimit, queryOf, untilAborted } from "./listing.js";
@@ -34,7 +35,13 @@ export class ClientIndex<Value> implements Index<Value> {
 
   async find(options: FindOptions = {}): Promise<FoundPage<Value>> {
     checkFindOptions(options);
-    return await this.page(options, options.after, options.signal);
+    const { pages, next } = await pagesToFill(
+      this.shared,
+      options,
+      () => this.page(options, options.after, options.signal),
+      (after, left) => this.page(options, after, options.signal, left),
+    );
+    return { items: pages.flatMap((page) => page.items), next };
   }
 
   each(options: FindOptions = {}): AsyncGenerator<Found<Value>, void, undefined> {
@@ -45,7 +52,7 @@ export class ClientIndex<Value> implements Index<Value> {
     checkFindOptions(options);
     let { after } = options;
     do {
-      const { items, next } = await this.page(options, after, signal);
+      const { items, next } = (await this.page(options, after, signal)).page;
       yield* untilAborted(items, signal);
       after = next;
     } while (after !== undefined);
@@ -55,19 +62,20 @@ export class ClientIndex<Value> implements Index<Value> {
     options: FindOptions,
     after: string | undefined,
     signal: Abort | undefined,
-  ): Promise<FoundPage<Value>> {
+    { limit, timeoutMs }: Pick<FindOptions, "limit" | "timeoutMs"> = options,
+  ): Promise<NodePage<FoundPage<Value>>> {
     const { shared, bucket } = this;
-    const query = queryTextOf(options, after, levelOf("r", options, shared.levels));
-    const path = (timeoutMs: number) => `/v1/buckets/${bucket}/indexes/${this.name}?${query}&timeout=${timeoutMs}ms`;
-    const call = { method: "GET", path, isWrite: false, isSmallPage: isSmallLimit(options.limit) } as const;
-    const { json, from } = await askAny(shared, call, { timeoutMs: options.timeoutMs, signal }).catch(explained);
+    const query = queryTextOf(options, { after, limit }, levelOf("r", options, shared.levels));
+    const path = (attemptMs: number) => `/v1/buckets/${bucket}/indexes/${this.name}?${query}&timeout=${attemptMs}ms`;
+    const call = { method: "GET", path, isWrite: false, isSmallPage: isSmallLimit(limit) } as const;
+    const { json, bytes, from } = await askAny(shared, call, { timeoutMs, signal }).catch(explained);
     const answer = json as { items?: readonly ItemAnswer[]; next?: string | null };
     if (!Array.isArray(answer.items)) throw badAnswer("a page of a query", from.url, false);
     const items = answer.items.map(foundOf<Value>);
     for (const { key, sort, context } of items) shared.contexts.onSeen({ bucket, key, sort }, context);
     const several = options.single === true ? items.find(({ siblings }) => siblings.length > 1) : undefined;
     if (several !== undefined) throw new SiblingsError(several.siblings, several.context, from.url);
-    return { items, next: answer.next ?? undefined };
+    return { page: { items, next: answer.next ?? undefined }, count: items.length, bytes };
   }
 }
 
@@ -83,8 +91,12 @@ function checkFindOptions(options: FindOptions): void {
   }
 }
 
-function queryTextOf(options: FindOptions, after: string | undefined, r: string | number | undefined): string {
-  const { equal = [], limit, reverse, hedge } = options;
+function queryTextOf(
+  options: FindOptions,
+  { after, limit }: Pick<FindOptions, "after" | "limit">,
+  r: string | number | undefined,
+): string {
+  const { equal = [], reverse, hedge } = options;
   const fixed = Array.from(equal, (value, at) => queryOf({ equal: fieldJson(`equal[${at}]`, value) }));
   const [from, to, prefix] = (["from", "to", "prefix"] as const).map((name) =>
     options[name] === undefined ? undefined : fieldJson(name, options[name]),

@@ -8,6 +8,7 @@ import { checkKey, checkText, levelOf } from "./arguments.js";
 import { closable } from "./closable.js";
 import { askAny, countdown, learnNow } from "./cluster-call.js";
 import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { type NodePage, PAGE_ITEMS_DEFAULT, pagesToFill } from "./filled-page.js";
 import { type Covers, FunctionScope } from "./function-scope.js";
 import { checkOptions, warnOnce } from "./option-checks.js";
 import type {
@@ -27,16 +28,28 @@ import { pause } from "./waiting.js";
 
 export async function listKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<KeyPage> {
   checkOptions("keys", options);
+  const { pages, next } = await pagesToFill(
+    shared,
+    options,
+    () => askForKeys(shared, bucket, options),
+    (after, left) => askForKeys(shared, bucket, withPosition(options, { after, ...left })),
+  );
+  const keys64 = pages.flatMap((page) => page.keys64 ?? []);
+  return { keys: pages.flatMap((page) => page.keys), ...(keys64.length > 0 && { keys64 }), next };
+}
+
+async function askForKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<NodePage<KeyPage>> {
   const { limit, after, prefix } = options;
   checkLimit(limit, "keys");
   checkTexts({ after, prefix });
   const query = queryOf({ limit, after, prefix: prefix || undefined, r: levelOf("r", options, shared.levels) });
   const path = (timeoutMs: number) => `/v1/buckets/${bucket}/keys?${query}&timeout=${timeoutMs}ms`;
   const call = { method: "GET", path, isWrite: false, hasNewParameter: Boolean(prefix) } as const;
-  const { json, from } = await askAny(shared, call, options);
+  const { json, bytes, from } = await askAny(shared, call, options);
   const { keys, keys64, next } = json as { keys?: readonly string[]; keys64?: readonly string[]; next?: string | null };
   if (!Array.isArray(keys)) throw badAnswer("a page of keys", from.url, false);
-  return { keys, ...(keys64 === undefined ? {} : { keys64 }), next: next ?? undefined };
+  const page = { keys, keys64: keys64 ?? [], next: next ?? undefined };
+  return { page, count: keys.length + page.keys64.length, bytes };
 }
 
 export function eachKey(
@@ -58,7 +71,7 @@ async function* allKeys(
 ): AsyncGenerator<string, void, undefined> {
   let after: string | undefined;
   do {
-    const page = await listKeys(shared, bucket, after === undefined ? options : withPosition(options, { after }));
+    const { page } = await askForKeys(shared, bucket, after === undefined ? options : withPosition(options, { after }));
     if (page.keys64 !== undefined && page.keys64.length > 0) warnOfBinaryKeys(bucket);
     yield* untilAborted(page.keys, options.signal);
     after = page.next;
@@ -109,10 +122,29 @@ export async function rangeOf<Value>(
   options: RangeOptions,
 ): Promise<CellPage<Value>> {
   checkOptions("range", options);
+  const { pages, next } = await pagesToFill(
+    shared,
+    options,
+    () => askForRange<Value>(shared, bucket, key, options),
+    (position, left) => askForRange<Value>(shared, bucket, key, { ...restOfRange(options, position), ...left }),
+  );
+  return { cells: pages.flatMap((page) => page.cells), next };
+}
+
+function restOfRange(options: RangeOptions, next: string): RangeOptions {
+  return withPosition(options, options.reverse ? { to: next } : { from: next });
+}
+
+async function askForRange<Value>(
+  shared: ClientParts,
+  bucket: string,
+  key: string,
+  options: RangeOptions,
+): Promise<NodePage<CellPage<Value>>> {
   const { knownNodes, learner, contexts } = shared;
   const leftMs = countdown(shared, options.timeoutMs);
   const page = { limit: options.limit, reverse: options.reverse || undefined };
-  const { json, from } = await askForCells(shared, "GET", bucket, key, options, page);
+  const { json, bytes, from } = await askForCells(shared, "GET", bucket, key, options, page);
   const answer = json as { cells?: readonly CellAnswer[]; next?: string | null; type?: string };
   if (!Array.isArray(answer.cells)) throw badAnswer("a page of cells", from.url, false);
   const cells = answer.cells.map(cellOf<Value>);
@@ -129,7 +161,7 @@ export async function rangeOf<Value>(
   const type = answer.type ?? knownNodes.typeOf(bucket);
   const isAgreed = hasFences || type === "agreed";
   for (const cell of cells) Object.assign(cell, isAgreed ? { version: cell.context } : plainOf(type, cell.value));
-  return { cells, next: answer.next ?? undefined };
+  return { page: { cells, next: answer.next ?? undefined }, count: cells.length, bytes };
 }
 
 export function eachCell<Value>(
@@ -152,10 +184,10 @@ async function* allCells<Value>(
   options: RangeOptions,
 ): AsyncGenerator<Cell<Value>, void, undefined> {
   for (let rest = options; ; ) {
-    const { cells, next } = await rangeOf<Value>(shared, bucket, key, rest);
+    const { cells, next } = (await askForRange<Value>(shared, bucket, key, rest)).page;
     yield* untilAborted(cells, options.signal);
     if (next === undefined) return;
-    rest = withPosition(options, options.reverse ? { to: next } : { from: next });
+    rest = restOfRange(options, next);
   }
 }
 
@@ -311,11 +343,8 @@ function askForCells(
   return askAny(shared, { method, path, isWrite, owners, hasNewParameter, isSmallPage }, options);
 }
 
-/** This is also the number of items that nodes put on a page by default. */
-const SMALL_PAGE_ITEMS_MAX = 100;
-
 export function isSmallLimit(limit: number | undefined): boolean {
-  return limit === undefined || limit <= SMALL_PAGE_ITEMS_MAX;
+  return limit === undefined || limit <= PAGE_ITEMS_DEFAULT;
 }
 
 export function checkLimit(limit: number | undefined, items: "keys" | "cells" | "items"): void {

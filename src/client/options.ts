@@ -543,7 +543,7 @@ export interface GetResult<Value = unknown> {
   readonly replicas: readonly Replica[];
 }
 
-/** One page of the keys of a bucket. A page may be empty although more follow: see `next`. */
+/** One page of the keys of a bucket. The end of `timeoutMs` can leave it short or empty although more follow: see `next`. */
 export interface KeyPage {
   /** The keys of this page that are text. */
   readonly keys: readonly string[];
@@ -570,7 +570,7 @@ export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | 
 
 /** One page of the cells of a key. */
 export interface CellPage<Value = unknown> {
-  /** The cells, ordered by the UTF-8 bytes of their sort keys. There may be fewer than `limit` before the last page. */
+  /** The cells, ordered by the UTF-8 bytes of their sort keys. Large values or the end of `timeoutMs` can cut a page short. */
   readonly cells: readonly Cell<Value>[];
   /** Give this as `from` to read the next page; with `reverse`, as `to`. Undefined after the last page. */
   readonly next: string | undefined;
