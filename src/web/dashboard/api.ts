@@ -76,22 +76,39 @@ export interface KeyPage {
   readonly next: string | null;
 }
 
-/** A page of a listing may be empty though more follow, so several are asked for. */
+/** The most pages of a node that make one page on the screen. */
 const PAGES_MAX = 20;
 
-/** The next keys of a bucket: `keysMax` at most, and fewer if they are far apart. */
-export async function listKeys(bucket: string, after: string | undefined, keysMax: number): Promise<KeyPage> {
-  const keys: string[] = [];
-  const keys64: string[] = [];
-  let next: string | null | undefined = after;
-  for (let pages = 0; next !== null && keys.length < keysMax && pages < PAGES_MAX; pages++) {
-    const query = queryOf({ limit: String(keysMax - keys.length), after: next });
-    const page: KeyPage = await ask(`v1/buckets/${encodeURIComponent(bucket)}/keys${query}`);
-    keys.push(...page.keys);
-    keys64.push(...(page.keys64 ?? []));
+interface Page<Item> {
+  readonly items: readonly Item[];
+  readonly next: string | null;
+}
+
+/** Joins pages up to `itemsMax` items. A node's page is short or empty where many values are deleted or expired. */
+export async function filledPage<Item>(
+  start: string | undefined,
+  itemsMax: number,
+  askAt: (position: string | undefined, limit: string) => Promise<Page<Item>>,
+): Promise<Page<Item>> {
+  const items: Item[] = [];
+  let next: string | null | undefined = start;
+  for (let pages = 0; next !== null && items.length < itemsMax && pages < PAGES_MAX; pages++) {
+    const page: Page<Item> = await askAt(next, String(itemsMax - items.length));
+    items.push(...page.items);
     next = page.next;
   }
-  return { keys, keys64, next: next ?? null };
+  return { items, next: next ?? null };
+}
+
+/** The next keys of a bucket: `keysMax` at most, and fewer if they are far apart. */
+export async function listKeys(bucket: string, start: string | undefined, keysMax: number): Promise<KeyPage> {
+  const keys64: string[] = [];
+  const { items: keys, next } = await filledPage(start, keysMax, async (after, limit) => {
+    const page: KeyPage = await ask(`v1/buckets/${encodeURIComponent(bucket)}/keys${queryOf({ limit, after })}`);
+    keys64.push(...(page.keys64 ?? []));
+    return { items: page.keys, next: page.next };
+  });
+  return { keys, keys64, next };
 }
 
 export function queryOf(parameters: Readonly<Record<string, string | undefined>>): string {

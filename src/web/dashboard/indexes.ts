@@ -8,9 +8,9 @@ import { Command } from "../parts/controls.js";
 import { parametersOfTyped, type TypedQuery, wordThatIsNoText } from "../parts/field-words.js";
 import { Head, linkTo, Section } from "../parts/shell.js";
 import { grouped } from "../parts/words.js";
-import { ask, useReport } from "./api.js";
+import { ask, filledPage, useReport } from "./api.js";
 import { settingsOf } from "./buckets.js";
-import { PAGE_ITEMS, usePages } from "./keys.js";
+import { moreMayFollow, PAGE_ITEMS, usePages } from "./keys.js";
 import { type Column, table } from "./table.js";
 import { keyText, whenLoaded, withCode } from "./texts.js";
 import { type Content, Value } from "./values.js";
@@ -105,7 +105,7 @@ function Results({ bucket, name, fields }: IndexName & { readonly fields: readon
 }
 
 function nothingFound({ query, next }: { readonly query: PageQuery; readonly next: string | null }): VNode {
-  if (next !== null) return html`<p class="quiet">Nothing on this page, but more may follow.</p>`;
+  if (next !== null) return moreMayFollow();
   const word = wordThatIsNoText(query);
   const hint = word !== undefined && ` ${word} was read as JSON; the text is written "${word}", with the quotes.`;
   return html`<p class="quiet">Nothing ${query.after === undefined ? "" : "more "}matches.${hint}</p>`;
@@ -118,11 +118,13 @@ function pageQueryOf(start: string | undefined): PageQuery {
 
 async function itemsAt({ bucket, name }: IndexName, query: PageQuery) {
   const parameters = new URLSearchParams(parametersOfTyped(query));
-  parameters.set("limit", String(PAGE_ITEMS));
   parameters.set("reverse", String(query.isReverse));
-  if (query.after !== undefined) parameters.set("after", query.after);
-  const path = `v1/buckets/${encodeURIComponent(bucket)}/indexes/${encodeURIComponent(name)}?${parameters}`;
-  const { items, next } = await ask<{ items: Item[]; next: string | null }>(path);
+  const path = `v1/buckets/${encodeURIComponent(bucket)}/indexes/${encodeURIComponent(name)}`;
+  const { items, next } = await filledPage<Item>(query.after, PAGE_ITEMS, (after, limit) => {
+    parameters.set("limit", limit);
+    if (after !== undefined) parameters.set("after", after);
+    return ask(`${path}?${parameters}`);
+  });
   return { query, items, next: next === null ? null : JSON.stringify({ ...query, after: next }) };
 }
 

@@ -5,7 +5,7 @@ import type { Overview } from "#built/server/http/reports/survey-reports.js";
 import { type ComponentChildren, h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { useHistoryState } from "../parts/hooks.js";
 import { linkTo, Section } from "../parts/shell.js";
-import { ask, listKeys, queryOf, useLoaded } from "./api.js";
+import { ask, filledPage, listKeys, queryOf, useLoaded } from "./api.js";
 import { bucketNames, settingsOf } from "./buckets.js";
 import { CellChoice, type CellQuery } from "./cell-choice.js";
 import { Changes, useChanges } from "./changes.js";
@@ -123,6 +123,11 @@ function useSlowly(value: number): number {
   return shown.value;
 }
 
+export const moreMayFollow = () => html`<p class="quiet">Nothing on this page, but more may follow.</p>`;
+
+const emptyPage = (next: string | null, atEnd: string) =>
+  next === null ? html`<p class="quiet">${atEnd}</p>` : moreMayFollow();
+
 const notShown = (keys: number) =>
   html`<p class="quiet">Not shown: ${keys} more of Redis' databases 1 to 15, or with names that are not text.</p>`;
 
@@ -130,9 +135,9 @@ function KeyList({ bucket, round }: { readonly bucket: string; readonly round: n
   const link = (key: string) => html`<li><a class="mono" href=${linkTo("keys", bucket, key)}>${keyText(key)}</a></li>`;
   const { actions, content } = usePages(
     (after) => listKeys(bucket, after, PAGE_ITEMS),
-    ({ keys, keys64 = [] }) =>
+    ({ keys, keys64 = [], next }) =>
       keys.length + keys64.length === 0
-        ? html`<p class="quiet">No keys here. To write one, look it up.</p>`
+        ? emptyPage(next, "No keys here. To write one, look it up.")
         : html`<ul class="key-list">${keys.map(link)}</ul>${keys64.length > 0 && notShown(keys64.length)}`,
     round,
   );
@@ -161,7 +166,7 @@ function Cells({
   ];
   const { actions, content, start, goTo } = usePages(
     (pageStart) => cellsAt(path, cellQueryOf(pageStart)),
-    ({ cells }) => (cells.length === 0 ? html`<p class="quiet">No cells here.</p>` : table("Cells", cells, columns)),
+    ({ cells, next }) => (cells.length === 0 ? emptyPage(next, "No cells here.") : table("Cells", cells, columns)),
     round,
   );
   const query = cellQueryOf(start);
@@ -175,10 +180,13 @@ function cellQueryOf(start: string | undefined): CellQuery {
   return JSON.parse(start ?? "{}");
 }
 
-async function cellsAt(path: string, query: CellQuery): Promise<{ cells: Cell[]; next: string | null }> {
-  const { cells, next } = await ask<{ cells: Cell[]; next: string | null }>(
-    path + queryOf({ ...query, limit: String(PAGE_ITEMS) }),
-  );
+async function cellsAt(path: string, query: CellQuery): Promise<{ cells: readonly Cell[]; next: string | null }> {
   const bound = query.reverse === undefined ? "from" : "to";
+  const { items: cells, next } = await filledPage(query[bound], PAGE_ITEMS, async (position, limit) => {
+    const page = await ask<{ cells: Cell[]; next: string | null }>(
+      path + queryOf({ ...query, [bound]: position, limit }),
+    );
+    return { items: page.cells, next: page.next };
+  });
   return { cells, next: next === null ? null : JSON.stringify({ ...query, [bound]: next }) };
 }
