@@ -83,6 +83,7 @@ export const ABILITIES = [
   "segments", // the message `sync-span`, and the answer `crowded` to `sync-blocks`
   "settings", // all buckets in the handshake, unless they do not fit
   "stopping", // the message of that name
+  "stripped-ranges", // the field `expiredByMs` of a range
   "survey", // core/rpc/survey-messages.ts
   "tls", // only nodes that have a certificate
   "tokens", // the message `sync-tokens`

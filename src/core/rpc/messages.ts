@@ -110,6 +110,8 @@ const READ_MESSAGES = {
     /** The most cells on each page. */
     cellsMax: u32,
     spans: list(span),
+    /** Registers that have expired by this time are sent without their values; see core/coordinator/range.ts. */
+    expiredByMs: added(u53),
   }),
   /**
    * Like `range`, but begins with the last cell. It is a kind of its own, because an earlier release would ignore a
@@ -118,6 +120,7 @@ const READ_MESSAGES = {
   "reverse-range": message({ code: 74, lane: "bulk", work: "scan", reply: "range-reply", items: "spans" }).of({
     cellsMax: u32,
     spans: list(span),
+    expiredByMs: added(u53),
   }),
   "range-reply": message({ code: 29, lane: "bulk", items: "pages" }).of({
     pages: list(rangePage),

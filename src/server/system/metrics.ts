@@ -190,6 +190,9 @@ const READS_AND_WRITES: Metrics = {
     bucket: "as in the cluster file; * for all others",
   }),
   murmur_large_keys_warned_total: counter("Changes of a collection that has half of its largest size or more."),
+  murmur_dead_cells_passed_total: counter("Deleted or expired cells, keys and index entries that reads had to pass.", {
+    read: "range, at the coordinator; list, find, at each replica",
+  }),
   murmur_user_merges_total: counter("Reads that called the merge function of a bucket.", {
     result: "merged, failed, timeout, busy",
   }),
