@@ -8,6 +8,7 @@ import { type Agreed, agreed } from "../crdt/agreed.js";
 import { isDue } from "../crdt/agreed-expiry.js";
 import type { ClearMark } from "../crdt/clear-mark.js";
 import { type Cell, encodeCells } from "../crdt/row.js";
+import { strippedIfExpired } from "../crdt/stripped.js";
 import { type Row, StorageDamage } from "../ports.js";
 import type { Range, RangePage, RangeReply, Scan, ScannedKey, ScanPage, Span } from "../rpc/messages.js";
 import { agreementKeyOf, rowOfAgreementKey } from "./acceptor.js";
@@ -176,6 +177,7 @@ export class KeyScanner {
       if (lattice.tag === agreed.tag && isDue(state as Agreed, hybridClock.nowMs())) return { row, digest: undefined };
       const isAbsent =
         lattice.isAbsent(state, hybridClock.nowMs()) || mark?.covers(sortOfRow(row), lattice.lastStamp(state)) === true;
+      if (isAbsent) this.parts.world.meter.count("murmur_dead_cells_passed_total", { read: "list" });
       return isAbsent ? undefined : { row, digest: copyOf(digestOfRecord(record)) };
     } catch (error) {
       if (!isUnusable(error)) throw error;
@@ -242,14 +244,15 @@ export class RangeReader {
    * One page of each span, or of as many of the first ones as one message may read. `wantsUnsettled` says that the
    * coordinator knows the reply's field of that name.
    */
-  range({ kind, cellsMax, spans }: Range, wantsUnsettled: boolean): RangeReply {
+  range(request: Range, wantsUnsettled: boolean): RangeReply {
+    const { kind, cellsMax, spans } = request;
     const { scanRowsMax, rangeBytesMax } = this.parts.limits;
     const allowance = { rows: scanRowsMax, bytes: rangeBytesMax };
     const pages: RangePage[] = [];
     const unsettled: Uint8Array[] = [];
     for (const span of spans) {
       if (allowance.rows <= 0 || allowance.bytes <= 0) break;
-      const page = this.page(kind, span, Math.max(1, cellsMax), allowance);
+      const page = this.page(request, span, Math.max(1, cellsMax), allowance);
       const isAgreed = page.isReady && this.parts.latticeOf(bucketOfRow(span.from)).tag === agreed.tag;
       pages.push(isAgreed && wantsUnsettled ? this.searched(kind, span, page, unsettled) : page);
       // An empty page costs something too.
@@ -272,7 +275,7 @@ export class RangeReader {
     return isShorter ? { ...page, next } : page;
   }
 
-  private page(kind: Range["kind"], span: Span, cellsMax: number, allowance: Allowance): RangePage {
+  private page({ kind, expiredByMs }: Range, span: Span, cellsMax: number, allowance: Allowance): RangePage {
     const { owners, readiness } = this.parts;
     const { from, to } = span;
     if (!isSpan(from, to) || !ownsAt(owners, from)) return NO_ANSWER;
@@ -292,9 +295,16 @@ export class RangeReader {
     const sent = mark === undefined ? cells : this.underMark(bucketOfRow(from), mark, cells);
     return {
       isReady: readiness.isReady(placementOfRow(from), partitionOfRow(from, owners.partitions)),
-      state: sent.length === 0 ? undefined : encodeCells(sent),
+      state: sent.length === 0 ? undefined : encodeCells(this.stripped(bucketOfRow(from), sent, expiredByMs)),
       next: isAtEnd ? undefined : next,
     };
+  }
+
+  /** The cells without the values that have expired by the coordinator's time, if it has named one. */
+  private stripped(bucket: string, cells: Cell<Uint8Array>[], expiredByMs: number | undefined): Cell<Uint8Array>[] {
+    if (expiredByMs === undefined) return cells;
+    const lattice = this.parts.latticeOf(bucket);
+    return cells.map(({ sort, state }) => ({ sort, state: strippedIfExpired(lattice, state, expiredByMs) }));
   }
 
   /** The mark, and then the cells that it does not cover. */
