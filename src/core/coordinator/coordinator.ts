@@ -27,6 +27,7 @@ import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { Call } from "../rpc/rpc.js";
 import type { Allowance } from "./allowance.js";
+import type { DeadCells } from "./dead-cells.js";
 import type { LostUpdates } from "./lost-updates.js";
 import type { Here, NoPlan, Owner, Plan } from "./quorum.js";
 import type { Attempt } from "./repeated-write.js";
@@ -73,6 +74,7 @@ export interface CoordinatorParts {
   /** The budget of memory for writes that may still become hints; see `PendingHintBytes` in hinted-handoff.ts. */
   readonly pendingHintBytes: { enter(bytes: number): boolean; leave(bytes: number): void };
   readonly lostUpdates: LostUpdates;
+  readonly deadCells: DeadCells;
   readonly agreement: Agreement;
   readonly backupHold: TransactionGate;
   /** The committed attempts of transactions whose locks this node is resolving; see transaction-finish.ts. */
@@ -107,6 +109,8 @@ export interface CoordinatorParts {
   readonly expiryRefusal: () => string | undefined;
   /** Whether a node is connected and understands `reverse-range`. */
   readonly canReadReverse: (node: NodeId) => boolean;
+  /** Whether a node is connected and knows the field `expiredByMs` of a range. */
+  readonly canStripRanges: (node: NodeId) => boolean;
   /** Whether a node is connected and knows the type `redis`. Without this function, all nodes count as able. */
   readonly canEditRedis?: (node: NodeId) => boolean;
   /** Whether a node counts as down because it stops, and still answers the requests that are running here. */

@@ -13,6 +13,10 @@
  * one by one, so that the range has every write that was acknowledged before it began. So are the cells that are due,
  * which must not be left out before the owners have agreed on their expiry.
  *
+ * Owners send the registers that have expired by the coordinator's clock without their values (crdt/stripped.ts). The stamps
+ * still travel, or an owner that is behind would bring an older value back. One clock must not destroy a value, so no repair
+ * stores such a cell: if an owner lacks one, the page is read again with its values.
+ *
  * The work is bounded: after half of the deadline, or `listRowsMax` cells, the range answers with what it has, and says where
  * to go on.
  */
@@ -25,8 +29,10 @@ import { type Agreed, agreed } from "../crdt/agreed.js";
 import { isDue } from "../crdt/agreed-expiry.js";
 import { ClearMark } from "../crdt/clear-mark.js";
 import type { View } from "../crdt/lattice.js";
+import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { type Cell, type Row, type RowLattice, rowOf } from "../crdt/row.js";
+import { isStrippedRegister } from "../crdt/stripped.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
@@ -45,7 +51,7 @@ import {
   type RestartOptions,
   refusalOf,
 } from "./coordinator.js";
-import { countedAnswers, type NoPlan, type Plan, planFor, quorumOf } from "./quorum.js";
+import { countedAnswers, type NoPlan, type Owner, type Plan, planFor, quorumOf } from "./quorum.js";
 import { read } from "./read.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
 
@@ -59,6 +65,8 @@ interface RangePageRequest {
   readonly hedge: Hedge;
   readonly readRepair: boolean;
   readonly allowance?: Allowance | undefined;
+  /** Whether the owners must send expired values too. */
+  readonly needsExpired?: boolean;
 }
 
 interface MergedPage extends Repaired {
@@ -111,6 +119,15 @@ function planOfPage(parts: CoordinatorParts, { span, isReverse, level, readRepai
   return { ...planOfAble, detail };
 }
 
+/** The time by which the owners strip the cells of a page, or undefined if they send them as they are stored. */
+function expiredByMsFor(parts: CoordinatorParts, request: RangePageRequest, plan: Plan): number | undefined {
+  if (request.needsExpired || parts.latticeOf(request.bucket).name !== register.name) return undefined;
+  // While a key moves, its whole page is written to the owners of the other layout.
+  if (plan.otherLayoutGroups.length > 0) return undefined;
+  const isUnable = ({ node, alive }: Owner) => alive && !parts.canStripRanges(node);
+  return plan.groups.some(({ owners }) => owners.some(isUnable)) ? undefined : Math.floor(parts.hybridClock.nowMs());
+}
+
 /**
  * The lattice of pages. If the key has a mark, that is a page's first cell, so it is merged and repaired like the others. The cells
  * that it covers are left out: an owner that has the mark is not behind for lack of them.
@@ -141,6 +158,9 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   private readonly answerAges: AnswerAges;
   private readonly answers = new Map<NodeId, OwnerPage>();
   private readonly unsettled = new Map<string, Uint8Array>();
+  private readonly isStripped: boolean;
+  /** Whether a repair has left out a stripped cell. */
+  private isRepairIncomplete = false;
   private isCut = false;
   private cut: Uint8Array | undefined;
 
@@ -153,7 +173,9 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
     const { bucket, span, cellsMax, isReverse } = request;
     const cellLattice = parts.latticeOf(bucket);
     const kind = isReverse ? "reverse-range" : "range";
-    super(parts, request, plan, { kind, cellsMax, spans: [span] }, pageLatticeOf(cellLattice), done);
+    const expiredByMs = expiredByMsFor(parts, request, plan);
+    super(parts, request, plan, { kind, cellsMax, spans: [span], expiredByMs }, pageLatticeOf(cellLattice), done);
+    this.isStripped = expiredByMs !== undefined;
     this.cellLattice = cellLattice;
     this.from = span.from;
     this.answerAges = new AnswerAges(parts.entryAges, cellLattice);
@@ -223,6 +245,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   }
 
   protected answer(): void {
+    if (this.isRepairIncomplete) return this.readWithExpired();
     const { oldestUs: createdAtUs } = this.answerAges;
     const nowMs = this.parts.hybridClock.nowMs();
     const cells = this.cellLattice.tag === agreed.tag ? this.noteDueCells(nowMs) : this.tally.merged;
@@ -234,6 +257,11 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
       unsettled: this.unsettledSorts(),
       nowMs,
     });
+  }
+
+  private readWithExpired(): void {
+    this.dropReplies();
+    rangePage(this.parts, { ...this.request, deadlineMs: this.calls.remainingMs, needsExpired: true }, this.done);
   }
 
   /** Counts the cells that are due as unsettled. Returns the cells of the page, which is cut shorter if too many are due. */
@@ -277,7 +305,9 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
       return theirs === undefined || this.cellLattice.merge(theirs, state) !== theirs;
     });
     const createdAtUs = this.answerAges.oldestUs;
-    return lacking.map(({ sort, state }) => ({
+    const storable = lacking.filter(({ state }) => !(this.isStripped && isStrippedRegister(this.cellLattice, state)));
+    this.isRepairIncomplete ||= storable.length < lacking.length;
+    return storable.map(({ sort, state }) => ({
       row: rowWithSort(this.from, sort),
       createdAtUs,
       state: this.cellLattice.encode(state),
@@ -359,6 +389,7 @@ class RangePath {
   private count = 0;
   private pageCells: number;
   private cellsSeen = 0;
+  private deadCells = 0;
   private valueBytes = 0;
   private replicas: readonly ReplicaCall[] = [];
 
@@ -455,7 +486,10 @@ class RangePath {
     for (const cell of this.request.isReverse ? cells.toReversed() : cells) {
       const { sort, view } = cell;
       this.cellsSeen++;
-      if (view.contents.length === 0) continue;
+      if (view.contents.length === 0) {
+        if (!(cell.found?.state instanceof ClearMark)) this.deadCells++;
+        continue;
+      }
       this.count++;
       if (this.request.isCount) continue;
       this.cells.push(cell);
@@ -467,6 +501,7 @@ class RangePath {
 
   private answer(position: Uint8Array | undefined): void {
     const next = position === undefined ? undefined : sortOfRow(position);
+    this.parts.deadCells.onPassed(this.request.bucket, this.request.key, this.deadCells);
     const counted = this.request.isCount ? { count: this.count } : {};
     this.done({ ok: true, cells: this.cells, ...counted, next, replicas: this.replicas, repaired: [...this.repaired] });
   }

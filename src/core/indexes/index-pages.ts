@@ -37,6 +37,8 @@ export class IndexPages {
     try {
       // The row of an agreed key may be behind its accepted state, so only a read can tell its value.
       const { hits, last, entriesSeen } = this.read(index, request, !isAgreed);
+      const expired = entriesSeen - hits.length;
+      if (expired > 0) this.parts.world.meter.count("murmur_dead_cells_passed_total", { read: "find" }, expired);
       return { kind: "find-reply", status: "ok", ready: this.readyPartitions(request), hits, last, entriesSeen };
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;

@@ -28,6 +28,7 @@ type ReplicaView = Pick<
   | "canAgree"
   | "isBeforeAgreement"
   | "canReadReverse"
+  | "canStripRanges"
   | "canEditRedis"
 >;
 
@@ -48,6 +49,7 @@ export function replicaViewOf(parts: ViewParts): ReplicaView {
     canAgree: (node) => peers.can(node, "agreement"),
     isBeforeAgreement: (node) => !peers.hasHad(node, "agreement"),
     canReadReverse: (node) => peers.can(node, "reverse-range"),
+    canStripRanges: (node) => peers.can(node, "stripped-ranges"),
     canEditRedis: (node) => peers.can(node, "redis"),
   };
 }

@@ -13,6 +13,11 @@ export const WARNED_SHARE = 0.5;
 /** The most characters of a key in a log line. */
 const KEY_CHARACTERS_MAX = 100;
 
+/** A key as a field of a log line. */
+export function keyInLog(key: Uint8Array): string {
+  return JSON.stringify((textOf(key) ?? Buffer.from(key).toString("base64url")).slice(0, KEY_CHARACTERS_MAX));
+}
+
 export interface LargeKey {
   readonly bucket: string;
   readonly key: Uint8Array;
@@ -32,8 +37,7 @@ export class LargeKeyWarnings {
     const { meter, log, clock } = this.world;
     meter.count("murmur_large_keys_warned_total");
     if (this.lines.count(clock.nowMs()) === 0) return;
-    const name = (textOf(key) ?? Buffer.from(key).toString("base64url")).slice(0, KEY_CHARACTERS_MAX);
     const sentence = `a key of bucket ${bucket} has ${bytes} bytes, and cannot grow beyond ${bytesMax} (${limitName})`;
-    log.warn(`${sentence}: ${USE_A_ROW}`, { bucket, key: JSON.stringify(name), bytes });
+    log.warn(`${sentence}: ${USE_A_ROW}`, { bucket, key: keyInLog(key), bytes });
   }
 }
