@@ -16,6 +16,7 @@ import { CoalescedIncrements } from "../coordinator/coalesced-increments.js";
 import { CoalescedReads, type CoalescedReadsHost } from "../coordinator/coalesced-reads.js";
 import type { CoordinatorParts } from "../coordinator/coordinator.js";
 import { withRelays } from "../coordinator/datacenter-relay.js";
+import { DeadCells } from "../coordinator/dead-cells.js";
 import { PendingHintBytes } from "../coordinator/hinted-handoff.js";
 import { HotKeys } from "../coordinator/hot-keys.js";
 import { LostUpdates } from "../coordinator/lost-updates.js";
@@ -492,6 +493,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened, hooks: 
   const later = (step: () => void) => turn.later(step);
   const budget = new TokenBucket(limits.hedgeTokensMax);
   const pendingHintBytes = new PendingHintBytes(meter, limits);
+  const deadCells = new DeadCells(world);
   const breaker = new CircuitBreaker(limits, random);
   /** What the layers around a call to a replica share: see `call` below, where the first layer is the outermost. */
   const around = { self, clock, meter, random, limits, ring, isAlive, later };
@@ -512,6 +514,7 @@ function openCoordinators({ node, incarnation, local, network }: Opened, hooks: 
     budget,
     pendingHintBytes,
     lostUpdates,
+    deadCells,
     lostData,
     latticeOf,
     bucketRefusal,

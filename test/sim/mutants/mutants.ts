@@ -3,6 +3,7 @@
 import { AGREEMENT_MUTANTS } from "./agreement-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
+import { DEAD_VALUE_MUTANTS } from "./dead-value-mutants.js";
 import { EXPIRY_MUTANTS } from "./expiry-mutants.js";
 import { FEED_MUTANTS } from "./feed-mutants.js";
 import { HOLD_MUTANTS } from "./hold-mutants.js";
@@ -43,6 +44,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPIRY_MUTANTS,
   ...HOLD_MUTANTS,
   ...FEED_MUTANTS,
+  ...DEAD_VALUE_MUTANTS,
   ...LAYOUT_MUTANTS,
   ...REPEATED_WRITE_MUTANTS,
   ...REGRESSION_MUTANTS,
