@@ -2,9 +2,9 @@
  * The upkeep of the journals: trims old entries, and removes the journals of feeds that were switched off.
  *
  * A reader cannot move its mark while a node is away. So that it does not expire for that reason, nothing is forgotten
- * right after an outage: a node trims only when it has been connected for `carrierAgeMaxMs`, and the tombstones of a feed
- * are collected only when all members have been up and ready for that time. A journal that outgrows `feedBytesMax`, or
- * lies on a full disk, is trimmed in any case: writes come before readers.
+ * during an outage or right after it (outage-hold.ts): a node trims only while it reaches a majority, and the tombstones of
+ * a feed are collected only while all members are up and ready. A journal that outgrows `feedBytesMax`, or lies on a full
+ * disk, is trimmed in any case: writes come before readers.
  */
 
 import type { Limits } from "../config/limits.js";
@@ -19,6 +19,7 @@ import { isAtRest } from "../replica/tombstones.js";
 import type { Ring } from "../ring/ring.js";
 import { ALL_JOURNALS, behindJournal, entryIn, feedOfKey, type Journal, type JournalEntry } from "./journal.js";
 import type { Journals } from "./journals.js";
+import { OutageHold } from "./outage-hold.js";
 
 interface JournalUpkeepParts {
   readonly world: Pick<World, "storage" | "clock" | "meter">;
@@ -43,8 +44,8 @@ export class JournalUpkeep implements Job {
   readonly name = "journal-trim";
   readonly priority = "steady";
   private readonly job: JobRun;
-  private connectedSinceMs: number | undefined;
-  private wholeSinceMs: number | undefined;
+  private readonly trimHold: OutageHold;
+  private readonly collectionHold: OutageHold;
   /** The buckets whose journals have a gauge. */
   private readonly measured = new Set<string>();
   /** For each journal with entries that cannot be read, the position behind which it is trimmed. */
@@ -56,6 +57,8 @@ export class JournalUpkeep implements Job {
 
   constructor(private readonly parts: JournalUpkeepParts) {
     this.job = parts.jobs.add(this);
+    this.trimHold = new OutageHold(parts.world, "feed-trim-hold", parts.limits.carrierAgeMaxMs);
+    this.collectionHold = new OutageHold(parts.world, "feed-collection-hold", parts.limits.carrierAgeMaxMs);
   }
 
   start(): void {
@@ -69,7 +72,7 @@ export class JournalUpkeep implements Job {
 
   /** Whether the feeds allow the collection of this row's tombstone now. */
   mayCollect(row: Uint8Array): boolean {
-    return !this.parts.journals.concerns(bucketOfRow(row)) || this.hasLasted(this.wholeSinceMs);
+    return !this.parts.journals.concerns(bucketOfRow(row)) || this.collectionHold.isOver;
   }
 
   nextReads(): Read[] {
@@ -97,24 +100,19 @@ export class JournalUpkeep implements Job {
       const hasMore = pieces.some((rows) => rows.length >= PIECE_ROWS);
       step.commit(deletes, () => (hasMore ? busy() : done(limits.reapIntervalMs)));
     } else if (journals.all.length > 0) step.end(done(limits.reapIntervalMs));
-    else {
-      this.connectedSinceMs = undefined;
-      this.wholeSinceMs = undefined;
-      step.end(idle());
-    }
+    else step.end(idle());
   }
 
   private watchMembers(): void {
-    const { ring, isAlive, isReady, world } = this.parts;
+    const { ring, isAlive, isReady, journals } = this.parts;
     const up = ring.members.filter(({ id }) => isAlive(id));
     const isConnected = 2 * up.length > ring.members.length;
     const isWhole = isAtRest(ring.topology) && up.length === ring.members.length && up.every(({ id }) => isReady(id));
-    this.connectedSinceMs = isConnected ? (this.connectedSinceMs ?? world.clock.nowMs()) : undefined;
-    this.wholeSinceMs = isWhole ? (this.wholeSinceMs ?? world.clock.nowMs()) : undefined;
-  }
-
-  private hasLasted(sinceMs: number | undefined): boolean {
-    return sinceMs !== undefined && this.parts.world.clock.nowMs() - sinceMs > this.parts.limits.carrierAgeMaxMs;
+    // Without a feed this job sleeps, and sees no outage.
+    const hasFeeds = journals.all.length > 0;
+    this.trimHold.observe(hasFeeds && isConnected);
+    this.collectionHold.observe(hasFeeds && isWhole);
+    if (hasFeeds) for (const hold of [this.trimHold, this.collectionHold]) hold.saveIfDue();
   }
 
   /** The first records that belong to no present feed. */
@@ -177,7 +175,7 @@ export class JournalUpkeep implements Job {
 
   private keptMs(): number {
     const { limits, world } = this.parts;
-    const usualMs = this.hasLasted(this.connectedSinceMs) ? limits.feedKeptMs : Number.POSITIVE_INFINITY;
+    const usualMs = this.trimHold.isOver ? limits.feedKeptMs : Number.POSITIVE_INFINITY;
     return world.storage.claimRoom(1) ? usualMs : Math.min(usualMs, KEPT_ON_FULL_DISK_MS);
   }
 

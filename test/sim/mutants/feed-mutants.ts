@@ -139,13 +139,13 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "journal-trimmed-after-outage",
     defect: "a node trims its journal as soon as it is back",
-    edits: [{ file: UPKEEP, find: "this.hasLasted(this.connectedSinceMs)", replace: "true" }],
+    edits: [{ file: UPKEEP, find: "this.trimHold.isOver", replace: "true" }],
     killedBy: [FAULTS, "does not trim them before they are read"],
   },
   {
     name: "collection-during-outage",
     defect: "the tombstones of a feed are collected while a member is down",
-    edits: [{ file: UPKEEP, find: "this.hasLasted(this.wholeSinceMs)", replace: "true" }],
+    edits: [{ file: UPKEEP, find: "this.collectionHold.isOver", replace: "true" }],
     killedBy: [FAULTS, "is collected while a member is down"],
   },
   {
