@@ -126,3 +126,10 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} refuses connections, because connectionsMax are open'
           description: 'Let clients keep and share connections, or raise `connectionsMax` in the cluster file: docs/limits.md.'
+
+      - alert: MurmurDeadRecordsGrow
+        expr: murmur_dead_records_growing > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'Tombstones and expired values have grown for a day at {{ $labels.instance }}; the cause is {{ $labels.cause }}'
+          description: '`murmur status` says what holds up their collection, and what helps: docs/operations.md.'

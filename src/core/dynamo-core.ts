@@ -13,6 +13,7 @@ import type { MemberAbilities } from "./membership/member-abilities.js";
 import type { Peers } from "./membership/peers.js";
 import type { NodeId, World } from "./ports.js";
 import type { AntiEntropy } from "./repair/anti-entropy.js";
+import type { Schedule } from "./repair/collection/schedule.js";
 import type { StoreRebuild } from "./repair/store-rebuild.js";
 import type { Acceptor } from "./replica/acceptor.js";
 import type { DerivedWrites } from "./replica/derived.js";
@@ -50,6 +51,7 @@ export interface DynamoCore extends NodeBasics {
   readonly network: { readonly rpc: Rpc; readonly peers: Peers };
   readonly background: {
     readonly antiEntropy: AntiEntropy;
+    readonly schedule: Schedule;
     readonly storeRebuild: StoreRebuild;
     /** A text that changes when this node or the peer begins a new incarnation. */
     readonly incarnationsWith: (peer: NodeId) => string;

@@ -84,6 +84,7 @@ export const ABILITIES = [
   "settings", // all buckets in the handshake, unless they do not fit
   "stopping", // the message of that name
   "stripped-ranges", // the field `expiredByMs` of a range
+  "strip", // journals that take a stripped value (core/crdt/stripped.ts) for no change
   "survey", // core/rpc/survey-messages.ts
   "tls", // only nodes that have a certificate
   "tokens", // the message `sync-tokens`

@@ -95,7 +95,7 @@ export function putFirstLayout(layout: Layout): Write {
 export function forgetLayout(storage: Storage): Write[] {
   const spaces = (first: number, end: number) =>
     storage.scan(Uint8Array.of(first), Uint8Array.of(end), Number.MAX_SAFE_INTEGER);
-  const all = [...spaces(SPACE.self, SPACE.log), ...spaces(SPACE.journals, SPACE.indexes + 1)];
+  const all = [...spaces(SPACE.self, SPACE.log), ...spaces(SPACE.journals, Math.max(...Object.values(SPACE)) + 1)];
   const isKept = (key: Uint8Array) => equalBytes(key, NAME_KEY) || equalBytes(key, SPELLED_KEY);
   return all.flatMap(({ key }) => (isKept(key) ? [] : { key, value: undefined }));
 }

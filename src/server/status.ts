@@ -183,6 +183,7 @@ function clusterStatus(
     rows,
     incarnation,
     refusing,
+    deadRecordGrowth: localNode.deadRecordGrowth(),
     differences: differences.length === 0 ? undefined : differences,
     dataLoss: dataLoss.partitions === 0 ? undefined : dataLoss,
     missingCopies: missingCopies.length === 0 ? undefined : missingCopies,

@@ -85,7 +85,7 @@ export function putWord(into: Uint8Array, at: number, value: number): void {
 }
 
 /** Compares two byte strings of the same length. */
-export function equalBytesOfSameLength(a: Uint8Array, b: Uint8Array): boolean {
+function equalBytesOfSameLength(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length > SHORT_BYTES) return Bytes.compare(a, b) === 0;
   for (let index = 0; index < a.length; index++) if (a[index] !== b[index]) return false;
   return true;

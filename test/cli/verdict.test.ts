@@ -1,6 +1,7 @@
 /** The sentence with which `murmur status` begins, for each thing that can be wrong. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { GROWTH_CAUSES } from "../../src/core/repair/collection/dead-records.js";
 import { type NodeReport, type Verdict, verdictOf } from "../../src/server/http/verdict.js";
 
 const NOW_MS = Date.UTC(2027, 0, 1);
@@ -38,6 +39,10 @@ test("each trouble has a level, a sentence that names the node, and a command", 
   const cases: readonly (readonly [Verdict, Verdict["level"], RegExp, string?])[] = [
     [verdict({ n1: ending(22, 61) }), "ok", /^All is well: all 4 nodes are up and ready\.$/],
     [verdict({ n2: "silent" }), "ok", /as far as n1 knows, but n2 could not be asked/],
+    ...Object.entries(GROWTH_CAUSES).map(([cause, because]) => {
+      const growing = verdict({ n3: { deadRecordGrowth: { records: 2500, forMs: 86_400_000, cause, because } } });
+      return [growing, "warning", /grown for 24 h, to 2,500 at n3, because /, because.split("`")[1] ?? "none"] as const;
+    }),
     [verdict({}, ["n2"]), "warning", /^n2 is down, but every key still answers/, "murmur node n2"],
     [
       verdict({ n1: hints, n3: hints }, ["n2"]),

@@ -29,6 +29,8 @@ const PAUSE_MS = 50;
 const SPREAD = 0.2;
 /** How far the floor stays behind the slowest clock. A change takes less time, and so do most pauses of a process. */
 const FLOOR_AGE_MS = 60_000;
+/** How long after the slowest clock the floor has usually passed a time. */
+export const FLOOR_LAG_MS = FLOOR_AGE_MS + INTERVAL_MS;
 const SETTLED_PER_SLICE = 16;
 
 export class AgreementUpkeep implements Job {

@@ -1,62 +1,80 @@
 /**
- * The sweep of agreed values that are due, so that their room comes back although nobody reads them.
+ * The sweep of agreed values that are due, so that feeds learn of their end although nobody reads them.
  *
- * It has no walk of its own: tombstone collection shows it each row that this node leads. Nor does it delete anything. It
- * only has the proposer look at the cell, whose value may have been renewed since: see core/agreement/expire.ts.
+ * It finds them in the schedule of tombstone collection, in the order of their expiry. It deletes no value: it only has the
+ * proposer look at the cell, whose value may have been renewed since (expire.ts). An entry goes when its row changes, so
+ * one that has failed is tried again in the next pass.
  */
 
-import { bytesToMapKey, copyOf, MalformedBytes } from "../../util/bytes.js";
-import { DIGEST_BYTES } from "../../util/hash.js";
-import { agreed } from "../crdt/agreed.js";
-import { isDue } from "../crdt/agreed-expiry.js";
+import { each } from "../../util/each.js";
+import { busy, done, type Job, type Step } from "../jobs/job.js";
+import type { JobRun } from "../jobs/runner.js";
+import type { Read } from "../ports.js";
+import type { SyncParts } from "../repair/blocks.js";
+import { EXPIRY_LANE, entryIn, type Schedule, type ScheduleEntry, standsFor } from "../repair/collection/schedule.js";
+import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
+import { positionAfter } from "../replica/rows.js";
 
-interface ExpirySweepParts {
+interface ExpirySweepParts extends Pick<SyncParts, "jobs" | "limits" | "storage"> {
+  readonly schedule: Schedule;
   readonly hybridClock: Pick<HybridClock, "nowMs">;
   /** Brings a cell to a decided state. `onEnd` is called even if that fails, unless the node stops. */
-  readonly settle: (row: Uint8Array, onEnd: () => void) => void;
-  /** Runs a step later in this turn; see turn.ts. */
-  readonly later: (step: () => void) => void;
+  readonly settle: (row: Uint8Array, onEnd: (isDecided: boolean) => void) => void;
 }
 
-/** The most cells that are being decided at a time, so that clients' changes do not queue behind the sweep. */
-const RUNNING_MAX = 16;
-/** The most cells that wait. Further ones are left to the next walk, as are those that fail. */
-const WAITING_MAX = 4096;
+/** How many cells a pass decides at a time at first, so that clients' changes do not queue behind the sweep. */
+const WIDTH_MIN = 16;
+/** Each further step decides so many more, up to `scanRowsMax`, so that the sweep outruns any rate of writes. */
+const WIDTH_GROWTH = 8;
 
-export class ExpirySweep {
-  private readonly waiting = new Map<string, Uint8Array>();
-  private running = 0;
+export class ExpirySweep implements Job {
+  readonly name = "expiry-sweep";
+  readonly priority = "steady";
+  private readonly job: JobRun;
+  /** What the next step of this pass deals with, and the end of the pass. */
+  private pass: { readonly entries: readonly ScheduleEntry[]; readonly to: Uint8Array } | undefined;
+  private width = WIDTH_MIN;
 
-  constructor(private readonly parts: ExpirySweepParts) {}
-
-  /** Looks at a stored row of any bucket. */
-  consider(row: Uint8Array, record: Uint8Array): void {
-    if (record[DIGEST_BYTES] !== agreed.tag || this.waiting.size >= WAITING_MAX || !this.seemsDue(record)) return;
-    this.waiting.set(bytesToMapKey(row), copyOf(row));
-    this.settleNext();
+  constructor(private readonly parts: ExpirySweepParts) {
+    this.job = parts.jobs.add(this);
   }
 
-  /** The checksum is not verified, because the proposer reads the cell again. */
-  private seemsDue(record: Uint8Array): boolean {
-    try {
-      return isDue(agreed.decode(record.subarray(DIGEST_BYTES)), this.parts.hybridClock.nowMs());
-    } catch (error) {
-      if (error instanceof MalformedBytes) return false;
-      throw error;
+  start(): void {
+    this.job.start(this.parts.limits.reapIntervalMs);
+  }
+
+  nextReads(): Read[] {
+    return this.pass?.entries.map(({ row }) => row) ?? [];
+  }
+
+  step(step: Step): void {
+    const { schedule, storage, hybridClock, limits, settle } = this.parts;
+    if (this.pass === undefined) {
+      const { from, to } = schedule.dueBounds("expiry", EXPIRY_LANE, hybridClock.nowMs());
+      this.width = WIDTH_MIN;
+      return step.end(this.readEntries(from, to) ? busy() : done(limits.reapIntervalMs));
     }
+    const { entries, to } = this.pass;
+    const isCurrent = entries.map((entry) => unlessDamaged(() => standsFor(entry, storage.durable(entry.row)), true));
+    const outdated = entries.filter((_, index) => !isCurrent[index]).map(({ key }) => ({ key, value: undefined }));
+    if (outdated.length > 0) storage.commit(outdated, () => {});
+    step.count(entries.length);
+    const rows = entries.filter((_, index) => isCurrent[index]).map(({ row }) => row);
+    each(rows, settle, (results: boolean[]) => {
+      if (!this.job.isRunning) return;
+      const hasFailed = results.length > 0 && !results.includes(true);
+      this.width = hasFailed ? WIDTH_MIN : this.width + WIDTH_GROWTH;
+      const hasMore = this.readEntries(positionAfter((entries.at(-1) as ScheduleEntry).key), to);
+      step.end(hasMore ? busy(hasFailed ? limits.reapIntervalMs : 0) : done(limits.reapIntervalMs));
+    });
   }
 
-  private settleNext(): void {
-    const [first] = this.waiting;
-    if (first === undefined || this.running >= RUNNING_MAX) return;
-    const [name, row] = first;
-    this.waiting.delete(name);
-    this.running++;
-    this.parts.settle(row, () => {
-      this.running--;
-      // A refusal comes at once, and thousands of them must not become a deep stack.
-      this.parts.later(() => this.settleNext());
-    });
+  /** Reads the entries of the next step, and returns whether there are any. */
+  private readEntries(from: Uint8Array, to: Uint8Array): boolean {
+    const { schedule, storage, limits } = this.parts;
+    const entries = schedule.read(() => storage.scan(from, to, Math.min(this.width, limits.scanRowsMax)).map(entryIn));
+    this.pass = entries?.length ? { entries, to } : undefined;
+    return this.pass !== undefined;
   }
 }

@@ -72,9 +72,9 @@ export function openAgreement(core: DynamoCore, { backupHold }: AgreementHooks):
     join: new AgreementJoin(background, others, () => hybridClock.actor, hasAgreedBuckets),
     upkeep: new AgreementUpkeep(background, hasAgreedBuckets),
     expirySweep: new ExpirySweep({
-      hybridClock,
-      settle: (row, onEnd) => proposeRead(agreedCells, row, limits.requestDeadlineMs, onEnd),
-      later: single.later,
+      ...background,
+      settle: (row, onEnd) =>
+        proposeRead(agreedCells, row, limits.requestDeadlineMs, ({ status }) => onEnd(status === "done")),
     }),
   };
 }

@@ -168,13 +168,13 @@ export const CORE_LIMITS = {
     SECOND_MS,
     10,
     60 * MINUTE_MS,
-    "how often a part of the records is searched for tombstones and expired values; up to eight times as often where there are many",
+    "how often a node looks for tombstones and expired values that have become due; while any are left, it goes on sooner",
   ),
   reapRowsMax: limit(
     1_600_000,
     16,
     100_000_000,
-    "the most tombstones that wait for the replicas' second vote to remove them, at about 50 bytes of memory each; so many can be removed in three hours",
+    "the most tombstones that a node remembers for a moment after it has removed them, so that anti-entropy does not bring them back",
   ),
 
   // Feeds.

@@ -145,10 +145,18 @@ export function abilitiesToRead(bytes: Uint8Array, offset: number): readonly Abi
 
 function isDead(state: State, nowMs: number): boolean {
   // The lock of a new key lies on a tombstone.
-  if (state?.tombstone !== true || state.slot !== undefined) return false;
-  if (state.barredUs !== undefined && nowMs <= state.barredUs / 1000 + TRANSACTION_AGE_MS_MAX) return false;
+  return state?.tombstone === true && state.slot === undefined && deadFromMs(state) <= nowMs;
+}
+
+function deadFromMs(state: State): number {
+  if (state === undefined) return 0;
+  const barredUntilMs =
+    state.barredUs === undefined ? 0 : Math.floor(state.barredUs / 1000) + TRANSACTION_AGE_MS_MAX + 1;
   // A repeated delete or transaction must still find its id.
-  return [...state.known, ...(state.calls ?? [])].every(({ untilMs }) => untilMs <= nowMs);
+  return [...state.known, ...(state.calls ?? [])].reduce(
+    (latestMs, { untilMs }) => Math.max(latestMs, untilMs),
+    barredUntilMs,
+  );
 }
 
 function readKnown(reader: Reader): KnownChanges {
@@ -177,6 +185,7 @@ export const agreed: Lattice<State> = {
   view,
   isAbsent: (state) => state?.tombstone === true,
   isDead,
+  deadFromMs,
   lastStamp: (state) => state?.stamp,
   encode,
   decode,

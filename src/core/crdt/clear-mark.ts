@@ -142,6 +142,7 @@ export function withMarks(cells: AnyLattice): AnyLattice {
     view: (state, nowMs) => cells.view(asCell(state), nowMs),
     isAbsent: (state, nowMs) => state instanceof ClearMark || cells.isAbsent(state, nowMs),
     isDead: (state, nowMs) => state instanceof ClearMark || cells.isDead(state, nowMs),
+    deadFromMs: (state) => cells.deadFromMs?.(asCell(state)) ?? 0,
     lastStamp: (state) => (state instanceof ClearMark ? state.lastStamp : cells.lastStamp(state)),
     encode: (state) => (state instanceof ClearMark ? state.encode() : cells.encode(state)),
     decode: (bytes) => (isMarkState(bytes) ? ClearMark.decode(bytes) : cells.decode(bytes)),

@@ -196,6 +196,8 @@ interface Forgetting<State> {
    * no id can be forgotten.
    */
   forgettableUs(state: State, beforeUs: number, idsKept: number): number;
+  /** The time of the id that can be forgotten first, or undefined if there is none. */
+  oldestIdUs(state: State): number | undefined;
   /** Everything that `forget` would change, encoded. All owners must have the same bytes before any of them forgets. */
   forgettable(state: State, upToUs: number): Uint8Array;
   /** The state without the ids up to `upToUs`. This does not move up the lattice: see core/replica/tombstones.ts. */
@@ -231,6 +233,8 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     isAbsent: (state, nowMs) => (inner.isAbsent ?? inner.isDead)(innerOf(state), nowMs),
     // A retry of a delete must still find its id.
     isDead: (state, nowMs) => idsOf(state).length === 0 && inner.isDead(innerOf(state), nowMs),
+    ...(inner.deadFromMs && { deadFromMs: (state) => inner.deadFromMs?.(innerOf(state)) ?? 0 }),
+    oldestIdUs: (state) => oldestIdUs(idsOf(state)),
     lastStamp: (state) => inner.lastStamp(innerOf(state)),
     encode: (state) => encode(inner, state),
     decode: (bytes) => decode(inner, bytes),
@@ -384,6 +388,10 @@ function open(bytes: Uint8Array): WithIds<Uint8Array> {
 function forgettableUs(ids: Ids, beforeUs: number, idsKept: number): number {
   const upToUs = Math.max(timeOfAllBut(ids, idsKept), beforeUs);
   return ids.reduce((latestUs, { dots: [{ timeUs }] }) => (timeUs > upToUs ? latestUs : Math.max(latestUs, timeUs)), 0);
+}
+
+function oldestIdUs(ids: Ids): number | undefined {
+  return ids.length === 0 ? undefined : timeOfAllBut(ids, ids.length - 1);
 }
 
 function forgettable<State>(inner: Lattice<State>, state: WithIds<State>, upToUs: number): Uint8Array {

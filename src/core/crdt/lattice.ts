@@ -120,6 +120,8 @@ export interface Lattice<State> {
   view(state: State, nowMs: number): View;
   /** True when nothing but a tombstone is left: tombstone collection may consider it. */
   isDead(state: State, nowMs: number): boolean;
+  /** From when a state is dead, provided that it ever is. A lattice whose values cannot expire lacks this method. */
+  deadFromMs?(state: State): number;
   /** Whether there is no value. Only a lattice that keeps some tombstones from `isDead` needs this method. */
   isAbsent?(state: State, nowMs: number): boolean;
   /** The highest stamp in `state`; undefined for bottom. A node that receives it sets its hybrid clock above it. */

@@ -78,6 +78,7 @@ export function withPartialDecoding<State extends WithContext, Entry extends Nam
     },
     entriesSize: (state) => (state instanceof PackedState ? state.size : packing.sizeOf(packing.entriesOf(state))),
     isDead: (state, nowMs) => inner.isDead(states.sampleOf(state), nowMs),
+    ...(inner.deadFromMs && { deadFromMs: (state) => inner.deadFromMs?.(states.sampleOf(state)) ?? 0 }),
     lastStamp: (state) => inner.lastStamp(states.sampleOf(state)),
     encode: (state) => (state instanceof PackedState ? state.bytes : inner.encode(state)),
     decode(bytes) {

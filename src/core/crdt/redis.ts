@@ -438,6 +438,7 @@ export const redis: Lattice<RedisState> = {
   seenBy: (_after, { stamp }) => contextUpTo(stamp),
   view,
   isDead: (state, nowMs) => state !== BOTTOM && typeOf(withoutExpired(state, nowMs)) === undefined,
+  deadFromMs: (state) => (typeOf(withoutExpired(state, 0)) === undefined ? 0 : (expiryOf(state) ?? 0)),
   lastStamp,
   encode,
   decode,

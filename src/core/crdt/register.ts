@@ -108,6 +108,11 @@ function decode(bytes: Uint8Array): Register {
   return { stamp, tombstone: (flags & IS_TOMBSTONE) !== 0, contentType, value: reader.rest(), expiresAtMs };
 }
 
+/** Whether an encoded state of any type is a register's value that never expires. */
+export function isLastingValue(encoded: Uint8Array): boolean {
+  return encoded[0] === TAG && encoded[1] === 0;
+}
+
 export const register: Lattice<Register> = {
   name: "register",
   tag: TAG,
@@ -122,6 +127,7 @@ export const register: Lattice<Register> = {
   seenBy: (_after, { stamp }) => contextUpTo(stamp),
   view,
   isDead: (state, nowMs) => state !== undefined && isGone(state, nowMs),
+  deadFromMs: (state) => state?.expiresAtMs ?? 0,
   lastStamp: (state) => state?.stamp,
   encode,
   decode,

@@ -148,6 +148,7 @@ export const siblings: Lattice<Siblings> = {
   seenBy: (after, change) => contextAfterUnshownChange(VALUES, after, change),
   view,
   isDead: (state, nowMs) => state !== BOTTOM && !state.store.some((sibling) => isAlive(sibling, nowMs)),
+  deadFromMs: ({ store }) => store.reduce((latestMs, { expiresAtMs }) => Math.max(latestMs, expiresAtMs ?? 0), 0),
   lastStamp: ({ context }) => lastStampOf(context),
   ...causalEncoding(TAG, "siblings", VALUES, {
     write: (writer, stamps, store) => writeItems(writer, stamps, store, (sibling) => writer.raw(contentOf(sibling))),

@@ -19,7 +19,9 @@ import type { Priority } from "./throttle.js";
 export const JOB_NAMES = [
   "merkle-rebuild",
   "scrub",
+  "tombstone-search",
   "tombstone-collection",
+  "expiry-sweep",
   "purge",
   "journal-trim",
   "agreement-upkeep",

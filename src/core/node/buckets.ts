@@ -15,6 +15,7 @@ export interface Buckets {
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** Whether any bucket has `writes: agreed`. */
   readonly hasAgreedBuckets: () => boolean;
+  readonly hasClientStamps: (bucket: string) => boolean;
   /** For how many milliseconds a coordinator collects the increments of a bucket's counters; undefined if it does not. */
   readonly coalesceMsOf: (bucket: string) => number | undefined;
 }
@@ -35,6 +36,7 @@ export function bucketsOf({ config, peerSettings, redisPeers, isAlive }: Buckets
       peerSettings?.refusalOf(bucket, isAlive) ??
       (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined),
     hasAgreedBuckets: () => [config.defaults, ...config.buckets.values()].some(({ isAgreed }) => isAgreed),
+    hasClientStamps: (bucket) => (config.buckets.get(bucket) ?? config.defaults).clientStamps,
     coalesceMsOf: (bucket) => (config.buckets.get(bucket) ?? config.defaults).coalesceMs,
   };
 }

@@ -38,6 +38,7 @@ import type { PeerSettings } from "../membership/peer-settings.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId, World } from "../ports.js";
 import type { PubSubApi } from "../pubsub/pubsub.js";
+import type { DeadRecordGrowth } from "../repair/collection/dead-records.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
@@ -144,6 +145,7 @@ export class Node implements NodeApi {
         { ...options, config },
         {
           onLaterStep: (from) => this.clusterLogPart?.fetch(from),
+          clusterState: () => this.clusterLogPart?.state,
           onDoubted: () => this.clusterLogPart?.onStoreDoubted(),
           onRequest: (from, request, reply) => this.onRequest(from, request, reply),
           onClockCompared: () => this.early.beginAll(),
@@ -368,6 +370,11 @@ export class Node implements NodeApi {
     const isMember = this.clusterLog === undefined || nodesOf(this.ring.topology).includes(this.self);
     if (!isMember) return `${this.self} is no member of the cluster: \`murmur layout add ${this.self}\` makes it one`;
     return peers.skew.stampRefusal ?? rebuilding ?? this.parts.agreement.join.waitsFor;
+  }
+
+  /** Undefined unless the dead records that this node leads have grown for a day. */
+  deadRecordGrowth(): DeadRecordGrowth | undefined {
+    return this.parts.background.tombstoneCollection.deadRecords.growth();
   }
 
   /** The data that may be lost with replaced disks, as far as any node knows. */

@@ -14,7 +14,7 @@ export interface Usage {
 
 /** The sizes of queues and caches, with their limits. The simulator checks them all the time. */
 export function usageOf({ local, background, coordinators }: NodeParts, limits: Limits): readonly Usage[] {
-  const { hintDelivery, rowRepair, tombstoneCollection } = background;
+  const { hintDelivery, rowRepair } = background;
   // The last write before the limit is reached may exceed it.
   const commitBytesMax = limits.pendingCommitBytesMax + Math.max(limits.stateBytesMax, limits.valueBytesMax);
   const hints = hintDelivery
@@ -23,7 +23,6 @@ export function usageOf({ local, background, coordinators }: NodeParts, limits: 
   return [
     ...hints,
     { name: "damaged rows that wait for repair", amount: rowRepair.pending, most: limits.healRowsPendingMax },
-    { name: "tombstones that wait for the second vote", amount: tombstoneCollection.waiting, most: limits.reapRowsMax },
     { name: "recently collected rows", amount: local.collectedRows.count, most: limits.reapRowsMax },
     { name: "bytes of increments", amount: coordinators.increments.pendingBytes, most: limits.incrementBytesMax },
     { name: "bytes that wait for the disk", amount: local.replica.pending, most: commitBytesMax },

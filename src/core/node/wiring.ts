@@ -7,8 +7,11 @@
  */
 
 import { TokenBucket } from "../../util/token-bucket.js";
+import { FLOOR_LAG_MS } from "../agreement/agreement-upkeep.js";
 import { type AgreementHooks, type AgreementParts, agreementHooksOf, openAgreement } from "../agreement/wiring.js";
+import { layoutHistoryOf } from "../cluster-log/layout-history.js";
 import type { StateRecord } from "../cluster-log/records.js";
+import type { ClusterState } from "../cluster-log/state.js";
 import type { ClusterConfig } from "../config/cluster.js";
 import type { AskAllParts } from "../coordinator/ask-all.js";
 import { CircuitBreaker, withCircuitBreaker } from "../coordinator/circuit-breaker.js";
@@ -37,6 +40,7 @@ import type { Ability, NodeId, Storage, World } from "../ports.js";
 import { PubSub } from "../pubsub/pubsub.js";
 import { Moves } from "../rebalance/moves.js";
 import { AntiEntropy } from "../repair/anti-entropy.js";
+import { openCollection } from "../repair/collection/wiring.js";
 import { DiskNewsExchange } from "../repair/disk-news.js";
 import { Flushes, HintDelivery } from "../repair/hint-delivery.js";
 import { Purge } from "../repair/purge.js";
@@ -46,7 +50,6 @@ import { RowRepair } from "../repair/row-repair.js";
 import { Scrub } from "../repair/scrub.js";
 import { StoreRebuild } from "../repair/store-rebuild.js";
 import { TokenExchange } from "../repair/token-exchange.js";
-import { TombstoneCollection } from "../repair/tombstone-collection.js";
 import { Acceptor } from "../replica/acceptor.js";
 import { UpdateApplier } from "../replica/apply-update.js";
 import { CellStamps } from "../replica/cell-stamps.js";
@@ -110,6 +113,8 @@ interface NodeHost extends Pick<RpcHost, "onRequest" | "onLaterStep"> {
   /** This node has compared its clock with those of its peers for the first time. */
   onClockCompared(): void;
   onTokensChanged(): void;
+  /** The state of the cluster log, or undefined while there is none. */
+  clusterState(): ClusterState | undefined;
   /** Whether clients' requests are running. */
   isServing(): boolean;
   /** Whether a peer that stops waits for the end of such requests. */
@@ -220,6 +225,7 @@ function onPeerUp(
 /** Tells the parts that the ring has another topology. Its step may be the same, for example after a new bucket. */
 function onTopology({ incarnation, local, background, indexes, feeds }: NodeParts, previous: Topology): void {
   local.merkle.addPlacements();
+  background.schedule.follow();
   feeds.journals.follow();
   feeds.upkeep.wake();
   incarnation.readiness.follow(previous);
@@ -229,7 +235,6 @@ function onTopology({ incarnation, local, background, indexes, feeds }: NodePart
 
 /** Tells the parts that the topology has gone on to a later step. */
 function onStep({ background, agreement }: NodeParts): void {
-  background.tombstoneCollection.startOver();
   agreement.join.startOver();
   background.moves.wake();
 }
@@ -449,8 +454,13 @@ function openRepair(opened: Opened) {
   const scrub = new Scrub(shared);
   const checkIndexes: IndexParts["upkeep"]["run"] = (order, onEnd) => all().indexes.upkeep.run(order, onEnd);
   const repair = new Repair({ ...shared, antiEntropy, scrub, rowRepair, checkIndexes }, others);
-  const consider = (row: Uint8Array, record: Uint8Array): void => all().agreement.expirySweep.consider(row, record);
-  const tombstoneCollection = new TombstoneCollection({ ...shared, expirySweep: { consider } });
+  const collection = openCollection({
+    ...shared,
+    floorLagMs: FLOOR_LAG_MS,
+    layoutHistory: layoutHistoryOf(node.ring, () => node.host.clusterState()),
+    hasClientStamps: node.hasClientStamps,
+    canAllStrip: () => node.memberAbilities.lacking("strip").length === 0,
+  });
   const missesPromises = (): boolean => all().agreement.join.isPending;
   const moves = new Moves({ ...shared, antiEntropy, hasAgreements: hasAgreedBuckets, missesPromises });
   const hintDelivery = new HintDelivery(shared);
@@ -458,7 +468,7 @@ function openRepair(opened: Opened) {
   return {
     jobs: node.jobs,
     antiEntropy,
-    tombstoneCollection,
+    ...collection,
     purge: new Purge(shared),
     storeRebuild,
     rowRepair,

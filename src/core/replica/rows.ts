@@ -24,9 +24,20 @@ import { unlessDamaged } from "./damage.js";
 
 /**
  * The first byte of every storage key: the node's own records, its rows, hints for other nodes, hash trees, what it
- * has promised and accepted in agreements, its votes in the cluster log, and the entries of feeds and of indexes.
+ * has promised and accepted in agreements, its votes in the cluster log, the entries of feeds and of indexes, and the
+ * schedule of tombstone collection.
  */
-export const SPACE = { self: 0, rows: 1, hints: 2, trees: 3, agreements: 4, log: 5, journals: 6, indexes: 7 } as const;
+export const SPACE = {
+  self: 0,
+  rows: 1,
+  hints: 2,
+  trees: 3,
+  agreements: 4,
+  log: 5,
+  journals: 6,
+  indexes: 7,
+  schedule: 8,
+} as const;
 
 /** The storage keys of all rows; `to` is the first key behind them. */
 export const ALL_ROWS = { from: Uint8Array.of(SPACE.rows), to: Uint8Array.of(SPACE.rows + 1) };

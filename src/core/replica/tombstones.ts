@@ -2,7 +2,7 @@
  * Tombstone collection at one replica: the only place where a replica deletes a state.
  *
  * All other changes only add to a state: they move it up its lattice. Collection removes a tombstone, an expired value
- * or old idempotency keys, so all owners of the row must agree first. core/repair/tombstone-collection.ts leads the steps:
+ * or old idempotency keys, so all owners of the row must agree first. core/repair/collection/votes.ts leads the steps:
  *
  * 1. All owners vote that they have the same dead state D, durably and with no commit pending. From this moment T1 on
  *    no owner has less than D.

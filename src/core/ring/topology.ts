@@ -57,6 +57,19 @@ export interface Topology {
   readonly lastFeatureNumber?: number;
 }
 
+/** A moment in the history of the layout. Without a cluster log, `logId` is empty. */
+export interface LayoutMoment {
+  readonly step: number;
+  readonly logId: string;
+  readonly logIndex: number;
+}
+
+export interface LayoutHistory {
+  now(): LayoutMoment;
+  /** Whether it is certain that no change of the layout has begun since that moment. */
+  isUnchangedSince(moment: LayoutMoment): boolean;
+}
+
 /** The step of a cluster whose layout has never changed. */
 export const FIRST_STEP = 1;
 

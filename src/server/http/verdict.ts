@@ -5,7 +5,7 @@
 
 import { DEFAULT_LIMITS } from "../../core/config/limits.js";
 import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
-import { counted, grouped, list } from "../../util/words.js";
+import { counted, duration, grouped, list } from "../../util/words.js";
 import type { ClusterStatus, RingStatus } from "./reports/reports.js";
 
 type Troubles =
@@ -16,6 +16,7 @@ type Troubles =
   | "disk"
   | "certificateEnds"
   | "dataLoss"
+  | "deadRecordGrowth"
   | "differences"
   | "missingCopies"
   | "waiting"
@@ -47,6 +48,7 @@ export interface Finding {
     | "edits"
     | "levels"
     | "hints"
+    | "dead-records"
     | "versions";
   readonly nodes: readonly string[];
   /** What is wrong and what helps. The sentence has the command in backticks. */
@@ -103,6 +105,7 @@ export function verdictOf(
     ...copiesOf(reports),
     ...settingsOf(reports),
     ...hintsOf(reports, down),
+    ...deadRecordsOf(reports),
     ...versionsOf(reports),
     ...others,
   ];
@@ -282,6 +285,24 @@ function hintsOf(reports: Reports, down: readonly string[]): Finding[] {
 function hintsFor(reports: Reports, ids: readonly string[]): number {
   const all = reports.flatMap(({ hints = [] }) => hints);
   return all.reduce((sum, { node, hints }) => sum + (ids.includes(node) ? hints : 0), 0);
+}
+
+/** The node with the most dead records speaks for all at which they grow. */
+function deadRecordsOf(reports: Reports): Finding[] {
+  const growing = reports.flatMap(({ self, deadRecordGrowth }) =>
+    deadRecordGrowth ? { self, ...deadRecordGrowth } : [],
+  );
+  const [worst] = growing.sort((a, b) => b.records - a.records);
+  if (worst === undefined) return [];
+  const what = `Tombstones and expired values have grown for ${duration(worst.forMs / 1000)}, to ${grouped(worst.records)} at ${worst.self}`;
+  return [
+    finding(
+      "warning",
+      "dead-records",
+      growing.map(({ self }) => self),
+      `${what}, because ${worst.because}`,
+    ),
+  ];
 }
 
 function versionsOf(reports: Reports): Finding[] {

@@ -5,6 +5,7 @@
  * docs/metrics.md, which is made from this file.
  */
 import { JOB_NAMES } from "../../core/jobs/job.js";
+import { GROWTH_CAUSES } from "../../core/repair/collection/dead-records.js";
 
 export type Kind = "counter" | "gauge" | "histogram";
 
@@ -276,9 +277,16 @@ const TOMBSTONES: Metrics = {
   ),
   murmur_tombstones_waiting: renamed(
     gauge(
-      "Tombstones that this node met in its last pass over the store, and that wait for the votes of all replicas.",
+      "Tombstones and expired values whose first replica this node is, and that wait for the votes of all replicas.",
     ),
     "murmur_reap_waiting",
+  ),
+  murmur_tombstone_lag_seconds: gauge("How long the tombstones of the last round of votes had been due."),
+  murmur_dead_records_growing: gauge("1 if `murmur_tombstones_waiting` has grown for a day, and otherwise 0.", {
+    cause: Object.keys(GROWTH_CAUSES).join(", "),
+  }),
+  murmur_stripped_values_total: counter(
+    "Expired values whose bytes this node has had removed at all replicas, before their records go.",
   ),
   murmur_tombstone_votes_broken_total: renamed(
     counter("Tombstones that were kept, because a replica had changed or was missing at the second vote."),

@@ -8,7 +8,7 @@
 import type { Limits } from "../../core/config/limits.js";
 import type { AnyLattice } from "../../core/crdt/registry.js";
 import type { NodeId, Row } from "../../core/ports.js";
-import { COLLECT_INTERVAL_SPREAD } from "../../core/repair/tombstone-collection.js";
+import { COLLECT_INTERVAL_SPREAD } from "../../core/repair/collection/tombstone-collection.js";
 import { entriesGoneAfterMs, skewMsMax } from "../../core/replica/entry-age.js";
 import { bucketOfRow, stateOfRecord } from "../../core/replica/rows.js";
 import { pick, type Random } from "../../util/seeded-random.js";

@@ -1,12 +1,10 @@
 /** Tombstone collection in a store with many deletes and expiring values, on virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { KNOWN_CHANGE_BYTES } from "../../../src/core/crdt/known-changes.js";
 import type { Row } from "../../../src/core/ports.js";
-import { entriesGoneAfterMs } from "../../../src/core/replica/entry-age.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { clusterOf, DELETE, putOf, readOf, rowsOf, write } from "../replica/tombstone-cluster.js";
@@ -21,16 +19,6 @@ test("when more rows expire than regular slices could collect, slices come soone
   }
   const rows = rowsOf(cluster, "n2");
   assert.ok(rows < 400, `${rows} rows`);
-});
-
-test("the search for tombstones reads a slice in pieces, and still all of it", (t) => {
-  const cluster = clusterOf({ seed: "pieces", nodes: 1, partitions: 1, limits: { reapIntervalMs: 1000 } });
-  for (let count = 0; count < 600; count++) assert.ok(write(cluster, "n1", `key ${count}`, putOf("x"), "ONE").ok);
-  const scans = t.mock.method(cluster.disk("n1"), "scan");
-  cluster.run(3000);
-  const counts = scans.mock.calls.map(({ result }) => result?.length ?? 0);
-  assert.equal(Math.max(...counts), 128);
-  assert.ok(counts.reduce((sum, count) => sum + count) >= 600);
 });
 
 test("tombstones behind an unreadable row are collected", () => {
@@ -67,8 +55,4 @@ test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends
     cluster.run(300);
     assert.equal(readOf(cluster, "n2", "k", "QUORUM"), undefined, `byte ${byte}`);
   }
-});
-
-test("by default a node collects more than a hundred rows a second, though each waits for hours", () => {
-  assert.ok(DEFAULT_LIMITS.reapRowsMax / (entriesGoneAfterMs(DEFAULT_LIMITS) / 1000) > 100);
 });

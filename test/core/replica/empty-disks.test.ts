@@ -95,10 +95,15 @@ function replaceAtOnce(cluster: SimCluster, ...ids: NodeId[]): void {
 }
 
 test("if a majority of a partition's disks was replaced at once, all nodes know it and go on", () => {
-  // With this seed each node meets the other while that is empty. Otherwise only the first to become ready is named.
-  const cluster = clusterOf(3, { seed: "both named 2" });
-  fill(cluster);
-  replaceAtOnce(cluster, "n2", "n3");
+  const replaced = (seed: number): SimCluster => {
+    const cluster = clusterOf(3, { seed });
+    fill(cluster);
+    replaceAtOnce(cluster, "n2", "n3");
+    assert.equal(lostAt(cluster)[0]?.partitions, 16);
+    // Unless each node meets the other while that is empty, only the first to become ready is named.
+    return lostAt(cluster)[0]?.nodes.length === 2 || seed === 40 ? cluster : replaced(seed + 1);
+  };
+  const cluster = replaced(1);
   const loss = { nodes: ["n2", "n3"], partitions: 16, empty: 0 };
   assert.deepEqual(lostAt(cluster), [loss, loss, loss]);
   assert.ok(cluster.logLines.some((line) => /writes may be lost: .*\(n2, n3\); see murmur status/.test(line)));

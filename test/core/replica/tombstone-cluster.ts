@@ -5,7 +5,7 @@ import type { Level } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import type { NodeId } from "../../../src/core/ports.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { ALL_ROWS, SPACE } from "../../../src/core/replica/rows.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 
@@ -32,9 +32,15 @@ export function putOf(value: string, expiresAtMs?: number): Op {
 
 export const DELETE: Op = { kind: "delete" };
 
-export function readOf(cluster: SimCluster, at: NodeId, key: string, level: Level = "ALL"): string | undefined {
+export function readOf(
+  cluster: SimCluster,
+  at: NodeId,
+  key: string,
+  level: Level = "ALL",
+  bucket = "b",
+): string | undefined {
   const asked = {
-    bucket: "b",
+    bucket,
     key: utf8(key),
     level,
     deadlineMs: 1000,
@@ -55,4 +61,25 @@ export function rowsOf(cluster: SimCluster, node: NodeId): number {
 
 export function rowsOfAll(cluster: SimCluster): number[] {
   return cluster.ids.map((id) => rowsOf(cluster, id));
+}
+
+/** Writes the keys `name 0`, `name 1` and so on in one batch, through n1. */
+export function writeMany(cluster: SimCluster, name: string, count: number, op: Op, level: Level = "ALL"): void {
+  const common = { bucket: "b", op, context: EMPTY_CONTEXT, level, deadlineMs: 5000 };
+  const writes = Array.from({ length: count }, (_, index) => ({ ...common, key: utf8(`${name} ${index}`) }));
+  assert.ok(cluster.batch("n1", { reads: [], writes }).writes.every(({ ok }) => ok));
+}
+
+/** The storage keys in a node's schedule of tombstone collection. */
+export function scheduleOf(cluster: SimCluster, node: NodeId): Uint8Array[] {
+  return cluster.disk(node).keys(Uint8Array.of(SPACE.schedule), Uint8Array.of(SPACE.schedule + 1), 1_000_000);
+}
+
+/** Stops a node in order or kills it, and starts it again. */
+export function restart(cluster: SimCluster, node: NodeId, how: "stop" | "kill", downMs = 0): void {
+  if (how === "kill") cluster.crash(node);
+  else cluster.stop(node, () => {});
+  cluster.runUntil(() => !cluster.runs(node));
+  cluster.run(downMs);
+  cluster.start(node);
 }

@@ -118,8 +118,8 @@ export const EXPIRY_MUTANTS: readonly DirectedMutant[] = [
     defect: "a value that nobody reads stays for ever",
     edits: [
       {
-        file: "core/repair/tombstone-collection.js",
-        find: "this.parts.expirySweep.consider(row, record);",
+        file: "core/node/lifecycle.js",
+        find: "afterTrees(agreement.expirySweep),",
         replace: "",
       },
     ],

@@ -6,7 +6,14 @@ import type { Mutant } from "./mutant.js";
 
 const TALLY = "core/coordinator/quorum.js";
 const CARRIERS = "core/replica/entry-age.js";
-const REAPING = "core/repair/tombstone-collection.js";
+const COLLECTION = "core/repair/collection/tombstone-collection.js";
+const VOTES = "core/repair/collection/votes.js";
+const SCHEDULE = "core/repair/collection/schedule.js";
+const STRIP = "core/repair/collection/strip.js";
+const HISTORY = "core/cluster-log/layout-history.js";
+const VOTES_TEST = "core/repair/collection-votes.test";
+const STEADY_TEST = "core/repair/steady-load.test";
+const SCHEDULE_TEST = "core/repair/collection-schedule.test";
 const DELIVER = "core/repair/hint-delivery.js";
 
 const forgets = ({ shape }: Script) => collectsWithinSeconds(shape);
@@ -50,14 +57,7 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     defect: "a tombstone is collected after one vote of its owners, and not two",
     needs: forgets,
     killedBy: ["core/replica/tombstones.test", "only when no older entry can be on its way"],
-    edits: [
-      {
-        file: REAPING,
-        find: "this.firstRound.note(candidate, nowMs, voters);\n            onDone();",
-        replace:
-          "this.firstRound.note(candidate, nowMs, voters);\n            const lives = new Map(agreed.flatMap(({ voters }) => [...voters]));\n            this.collect(agreed.map(({ candidate }) => candidate), lives, onDone);",
-      },
-    ],
+    edits: [{ file: VOTES, find: "if (isSecond) {", replace: "if (true) {" }],
   },
   {
     name: "old-carriers-are-taken",
@@ -73,8 +73,87 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     defect: "a tombstone is collected although some of its owners are down",
     needs: forgets,
     edits: [
-      { file: REAPING, find: "if (owners.every(isAlive))", replace: "if (owners.some(isAlive))" },
-      { file: REAPING, find: "candidate.owners.every((owner)", replace: "candidate.owners.some((owner)" },
+      { file: COLLECTION, find: "owners.every(isAlive)", replace: "owners.some(isAlive)" },
+      {
+        file: "core/repair/tombstone-poll.js",
+        find: "candidate.owners.every((owner)",
+        replace: "candidate.owners.some((owner)",
+      },
     ],
+    killedBy: ["core/replica/tombstones.test", "while one owner is down"],
+  },
+  {
+    name: "second-vote-too-soon",
+    defect: "the second vote comes while older entries can still be accepted",
+    killedBy: [VOTES_TEST, "waits in running time"],
+    edits: [
+      { file: VOTES, find: "atMs + 1 + entriesGoneAfterMs(limits)", replace: "atMs + limits.carrierAgeMaxMs / 2" },
+    ],
+  },
+  {
+    name: "stored-vote-ignores-new-limits",
+    defect: "a stored vote waits as long as the limits of its day said",
+    killedBy: [VOTES_TEST, "raised between the votes"],
+    edits: [{ file: VOTES, find: "if (askedAtMs < secondVoteMs(first, limits))", replace: "if (false)" }],
+  },
+  {
+    name: "vote-kept-over-lost-disk",
+    defect: "a first vote holds although an owner has lost its disk since",
+    killedBy: [VOTES_TEST, "has lost its disk"],
+    edits: [{ file: VOTES, find: "first.voters === voters && ", replace: "" }],
+  },
+  {
+    name: "vote-kept-over-cancelled-change",
+    defect: "a first vote holds although a change of the layout was begun and cancelled since",
+    killedBy: [VOTES_TEST, "cancelled change"],
+    edits: [{ file: VOTES, find: " && layoutHistory.isUnchangedSince(first.moment)", replace: "" }],
+  },
+  {
+    name: "vote-kept-beyond-history",
+    defect: "a first vote holds although the history no longer reaches back to it",
+    killedBy: [VOTES_TEST, "history cannot tell"],
+    edits: [{ file: HISTORY, find: "return reachesBack && ", replace: "return " }],
+  },
+  {
+    name: "vote-kept-over-new-log",
+    defect: "a first vote holds under another cluster log",
+    killedBy: [VOTES_TEST, "history cannot tell"],
+    edits: [{ file: HISTORY, find: "if (logId !== presentId)", replace: "if (false)" }],
+  },
+  {
+    name: "votes-lost-at-restart",
+    defect: "a restart forgets all first votes",
+    killedBy: [VOTES_TEST, "more often than the wait"],
+    edits: [{ file: "core/repair/collection/progress.js", find: "if (bytes !== undefined)", replace: "if (false)" }],
+  },
+  {
+    name: "schedule-trusted-after-old-release",
+    defect: "the schedule is kept although an earlier release has written rows since",
+    killedBy: [SCHEDULE_TEST, "an earlier release"],
+    edits: [{ file: SCHEDULE, find: "hybridClock.upgradedAtUs", replace: "0" }],
+  },
+  {
+    name: "schedule-kept-over-new-layout",
+    defect: "a node does not search the partitions that it has come to lead",
+    killedBy: [SCHEDULE_TEST, "come to lead"],
+    edits: [{ file: SCHEDULE, find: "layout.version", replace: "0" }],
+  },
+  {
+    name: "collection-at-fixed-pace",
+    defect: "collection does not speed up when it falls behind",
+    killedBy: [STEADY_TEST, "far apart"],
+    edits: [{ file: COLLECTION, find: "PACE_MAX = 64", replace: "PACE_MAX = 1" }],
+  },
+  {
+    name: "stripped-without-all-owners",
+    defect: "a value is stripped although an owner does not find it expired",
+    killedBy: [VOTES_TEST, "every owner finds"],
+    edits: [{ file: VOTES, find: "strip(this.parts, agreed,", replace: "strip(this.parts, candidates," }],
+  },
+  {
+    name: "stripped-with-client-stamps",
+    defect: "values are stripped where clients choose the stamps",
+    killedBy: [VOTES_TEST, "clientStamps"],
+    edits: [{ file: STRIP, find: "parts.hasClientStamps(bucket)", replace: "false" }],
   },
 ];

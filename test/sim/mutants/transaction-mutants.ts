@@ -147,7 +147,7 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
     name: "slots-are-collected",
     defect: "a tombstone with a slot counts as dead",
     killedBy: ["core/crdt/agreed.test", "keep a tombstone"],
-    edits: [{ file: "core/crdt/agreed.js", find: " || state.slot !== undefined", replace: "" }],
+    edits: [{ file: "core/crdt/agreed.js", find: " && state.slot === undefined", replace: "" }],
   },
   {
     name: "lost-means-aborted",

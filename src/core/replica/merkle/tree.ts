@@ -146,6 +146,11 @@ export interface TreeWatcher {
   onInvalid(stretch: Stretch): void;
 }
 
+/** Adds the records that follow from a change of a row to its batch. `before` is undefined if it is absent or damaged. */
+export interface RowDeriver {
+  derive(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, batch: Write[]): void;
+}
+
 type PartitionId = { readonly placement: number; readonly partition: number };
 
 /** What is known of a partition's stored record. */
@@ -169,6 +174,7 @@ export class Merkle {
   readonly leaves: Leaves;
   readonly segments: Segments;
   private readonly watchers: TreeWatcher[] = [];
+  private readonly derivers: RowDeriver[] = [];
   private readonly treeRebuild: TreeRebuild;
   /** The state of each stored record, by placement and partition. */
   private readonly records: RecordState[][];
@@ -196,6 +202,11 @@ export class Merkle {
 
   watch(watcher: TreeWatcher): void {
     this.watchers.push(watcher);
+  }
+
+  /** Unlike those of derived.ts, this deriver sees the rows of all buckets, and needs no read for the record before. */
+  deriveWith(deriver: RowDeriver): void {
+    this.derivers.push(deriver);
   }
 
   /** Adds empty trees for the placements that the layout has got. */
@@ -271,7 +282,7 @@ export class Merkle {
 
   /** Replaces a row's latest record `before` by `after`. Undefined means that there is no record. */
   commit(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, onDone: OnCommitted): void {
-    this.write(row, after, (error) => {
+    this.write(row, before, after, (error) => {
       if (error === undefined) {
         this.treeRebuild.change(row, before, after);
         for (const watcher of this.watchers) watcher.onChange(row, before, after);
@@ -282,7 +293,7 @@ export class Merkle {
 
   /** Replaces a record that cannot be read. Its digest is unknown, so the leaf is computed again. */
   replace(row: Uint8Array, after: Uint8Array | undefined, onDone: OnCommitted): void {
-    this.write(row, after, (error) => {
+    this.write(row, undefined, after, (error) => {
       if (error === undefined) this.treeRebuild.again(row);
       onDone(error);
     });
@@ -334,9 +345,16 @@ export class Merkle {
     if (!this.treeRebuild.isKnown(stretch, counts)) sum.set([random.u32(), random.u32()]);
   }
 
-  private write(row: Uint8Array, after: Uint8Array | undefined, onDone: OnCommitted): void {
+  private write(
+    row: Uint8Array,
+    before: Uint8Array | undefined,
+    after: Uint8Array | undefined,
+    onDone: OnCommitted,
+  ): void {
     const partition = partitionOfRow(row, this.owners.partitions);
-    this.commitTo({ placement: placementOfRow(row), partition }, [{ key: row, value: after }], onDone);
+    const batch: Write[] = [{ key: row, value: after }];
+    for (const deriver of this.derivers) deriver.derive(row, before, after, batch);
+    this.commitTo({ placement: placementOfRow(row), partition }, batch, onDone);
   }
 
   /** Commits rows, and deletes the partition's record in the same batch: it would not count them. */

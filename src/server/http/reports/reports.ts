@@ -99,6 +99,13 @@ const DIFFERENCE = report("Difference", {
   there: text("The value at the peer."),
 });
 
+const DEAD_RECORD_GROWTH = report("DeadRecordGrowth", {
+  records: count("Tombstones and expired values whose first replica this node is. They have grown for a day or more."),
+  forMs: count("For how long they have grown."),
+  cause: text("The label `cause` of the metric murmur_dead_records_growing."),
+  because: text("The cause and what helps, in words."),
+});
+
 const HINTS_OF_OWNER = report("HintsOfOwner", {
   node: text("The replica that they are for."),
   hints: count("How many."),
@@ -133,6 +140,7 @@ export const CLUSTER = report("Cluster", {
   rows: count("Records of this node's own replica."),
   incarnation: text("The incarnation of this node's store."),
   refusing: text("Why this node coordinates no requests. Left out when it does.").optional(),
+  deadRecordGrowth: DEAD_RECORD_GROWTH.optional(),
   dataLoss: report("Loss", LOSS_FIELDS).optional(),
   differences: z
     .array(DIFFERENCE)

@@ -31,6 +31,7 @@ export const VITALS = CLUSTER.pick({
   refusing: true,
   waitsFor: true,
   dataLoss: true,
+  deadRecordGrowth: true,
   differences: true,
   missingCopies: true,
   process: true,

@@ -1,0 +1,62 @@
+/**
+ * The due time of a row: when it can next have work for tombstone collection, or for the sweep of agreed values. Pure.
+ */
+
+import { MalformedBytes } from "../../../util/bytes.js";
+import { type Agreed, agreed } from "../../crdt/agreed.js";
+import { dueAtMs } from "../../crdt/agreed-expiry.js";
+import { mayHaveIds } from "../../crdt/idempotency.js";
+import { isLastingValue } from "../../crdt/register.js";
+import type { AnyLattice } from "../../crdt/registry.js";
+
+export interface DueTime {
+  /** `expiry`: an agreed value must become a tombstone. `vote`: something of the row can be collected. */
+  readonly work: "expiry" | "vote";
+  /** In milliseconds since 1970. */
+  readonly atMs: number;
+}
+
+/** A state that is `unknown` has to be looked at later. */
+export type Due = DueTime | "never" | "unknown";
+
+export interface Waits {
+  readonly idKeptMs: number;
+  /** How old an agreed tombstone usually is when acceptors first vote for it: see `Acceptor.mayForget`. */
+  readonly floorLagMs: number;
+}
+
+/** A write decodes no larger counter, set or map for its due time. They cannot expire, and few large ones are dead. */
+const LASTING_BYTES_MAX = 256;
+/** The same bound for collections that can expire. */
+const EXPIRING_BYTES_MAX = 16 * 1024;
+
+/** The due time as far as each write can afford to find it out. */
+export function quickDueOf(lattice: AnyLattice, encoded: Uint8Array, waits: Waits): Due {
+  if (isLastingValue(encoded)) return "never";
+  const isLarge =
+    lattice.deadFromMs === undefined
+      ? encoded.length > LASTING_BYTES_MAX
+      : lattice.entriesSize !== undefined && encoded.length > EXPIRING_BYTES_MAX;
+  return isLarge || mayHaveIds(encoded) ? "unknown" : dueOf(lattice, encoded, waits);
+}
+
+/** The due time of a state whose checksum need not be verified. It is unknown only if the state is malformed. */
+export function dueOf(lattice: AnyLattice, encoded: Uint8Array, waits: Waits): Due {
+  try {
+    return dueOfState(lattice, lattice.decode(encoded), waits);
+  } catch (error) {
+    if (error instanceof MalformedBytes) return "unknown";
+    throw error;
+  }
+}
+
+function dueOfState(lattice: AnyLattice, state: unknown, { idKeptMs, floorLagMs }: Waits): Due {
+  const oldestIdUs = lattice.oldestIdUs(state);
+  if (oldestIdUs !== undefined) return { work: "vote", atMs: oldestIdUs / 1000 + idKeptMs };
+  const isAgreed = lattice.tag === agreed.tag;
+  const expiryMs = isAgreed ? dueAtMs(state as Agreed) : undefined;
+  if (expiryMs !== undefined) return { work: "expiry", atMs: expiryMs };
+  if (!lattice.isDead(state, Number.MAX_SAFE_INTEGER)) return "never";
+  const writtenMs = (lattice.lastStamp(state)?.timeUs ?? 0) / 1000;
+  return { work: "vote", atMs: Math.max(writtenMs + (isAgreed ? floorLagMs : 0), lattice.deadFromMs?.(state) ?? 0) };
+}

@@ -1,0 +1,103 @@
+/**
+ * Fills a new generation of the schedule (schedule.ts): deletes the earlier ones, and reads the rows that this node leads
+ * once. After a restart it goes on where it was.
+ */
+
+import { compareBytes } from "../../../util/bytes.js";
+import { blocked, busy, done, idle, type Job, type Step, UNTIL_WRITABLE } from "../../jobs/job.js";
+import type { JobRun } from "../../jobs/runner.js";
+import type { Read, Row, Storage, Write } from "../../ports.js";
+import { unlessDamaged } from "../../replica/damage.js";
+import { ALL_ROWS, isRow, partitionBounds, partitionOfRow, placementOfRow } from "../../replica/rows.js";
+import { readSlice, shareOfWalk } from "../../replica/slice.js";
+import type { SyncParts } from "../blocks.js";
+import type { Schedule } from "./schedule.js";
+
+export interface ScheduleWalkParts extends Pick<SyncParts, "jobs" | "ring" | "limits"> {
+  readonly storage: Pick<Storage, "scan" | "claimRoom">;
+  readonly schedule: Schedule;
+}
+
+/** Room is claimed in amounts that may use half of the disk's reserve. Otherwise a full disk could never be freed. */
+const ENTRY_BYTES = 64;
+
+export class ScheduleWalk implements Job {
+  readonly name = "tombstone-search";
+  readonly priority = "yielding";
+  private readonly job: JobRun;
+
+  constructor(private readonly parts: ScheduleWalkParts) {
+    this.job = parts.jobs.add(this);
+    parts.schedule.onGeneration = () => {
+      if (this.job.isRunning) this.start();
+    };
+  }
+
+  /** The first commit also makes those rows durable that were written without an entry of this generation. */
+  start(): void {
+    const { progress } = this.parts.schedule;
+    this.job.startWith((step) => (this.isComplete ? step.end(idle()) : step.commit([progress.record()], () => busy())));
+  }
+
+  shareDone(): number {
+    return this.isComplete ? 1 : shareOfWalk(this.parts.schedule.progress.walkedTo, this.parts.ring.placements);
+  }
+
+  nextReads(): Read[] {
+    const { schedule, limits } = this.parts;
+    const bounds = [...schedule.abandonedBounds(), { from: schedule.progress.walkedTo, to: ALL_ROWS.to }];
+    return bounds.map((each) => ({ ...each, rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax }));
+  }
+
+  step(step: Step): void {
+    const { storage, schedule, limits } = this.parts;
+    const { progress } = schedule;
+    const deletes = this.abandoned().map(({ key }) => ({ key, value: undefined }));
+    if (deletes.length > 0) return step.commit(deletes, () => busy());
+    if (this.isComplete) return step.commit([progress.record()], () => done());
+    const size = { rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax };
+    // Rows that cannot be read are skipped. They get their entries when they are repaired.
+    const { rows, next } = readSlice(storage, progress.walkedTo, ALL_ROWS.to, size);
+    const entries = rows.flatMap((row) => this.entryOf(row) ?? []);
+    if (!entries.every(() => storage.claimRoom(ENTRY_BYTES)))
+      return step.end(blocked(UNTIL_WRITABLE, limits.healRetryMs));
+    step.count(rows.length);
+    step.commit([...entries, progress.record()], () => {
+      progress.walkedTo = next === undefined ? ALL_ROWS.to : this.nextLed(next);
+      return busy();
+    });
+  }
+
+  private get isComplete(): boolean {
+    return compareBytes(this.parts.schedule.progress.walkedTo, ALL_ROWS.to) >= 0;
+  }
+
+  /** Records that cannot be read stay until the store is rebuilt, which begins another generation. */
+  private abandoned(): Row[] {
+    const { storage, schedule, limits } = this.parts;
+    return schedule
+      .abandonedBounds()
+      .flatMap(({ from, to }) =>
+        unlessDamaged(() => storage.scan(from, to, limits.scanRowsMax, limits.scanBytesMax), []),
+      );
+  }
+
+  private entryOf({ key: row, value: record }: Row): Write | undefined {
+    const { schedule } = this.parts;
+    return isRow(row) ? schedule.entryFor(row, record, schedule.dueOf(row, record)) : undefined;
+  }
+
+  /** The first position from this one on with rows that this node leads: it leads only a few of the partitions. */
+  private nextLed(position: Uint8Array): Uint8Array {
+    const { ring, schedule } = this.parts;
+    let first = partitionOfRow(position, ring.partitions);
+    for (let placement = placementOfRow(position); placement < ring.placements; placement++, first = 0) {
+      for (let partition = first; partition < ring.partitions; partition++) {
+        if (!schedule.leads(placement, partition)) continue;
+        const { from } = partitionBounds(placement, ring.partitions, partition);
+        return compareBytes(from, position) > 0 ? from : position;
+      }
+    }
+    return ALL_ROWS.to;
+  }
+}

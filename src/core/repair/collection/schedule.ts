@@ -1,0 +1,222 @@
+/**
+ * The schedule of tombstone collection: the rows that this node leads, on disk in the order of their due times.
+ *
+ * A row's entry changes in the same commit as the row. So nothing searches the store for dead rows, not even after a kill,
+ * and a value that never expires has no entry.
+ *
+ *     storage key | 8 | generation | queue | lane | time | start of the row's digest | row |
+ *     bytes         1   4            1       4      8      4                           the rest
+ *
+ * The leader of a row is its first owner. A *lane* has the partitions with the same owners, so that a node which is down
+ * holds up only the rows that it must vote on. With the digest an entry stands for one state: whoever has dealt with it can
+ * delete it, even if the row was written meanwhile.
+ *
+ * Whenever entries may be missing, a new *generation* begins, and schedule-walk.ts reads the rows once.
+ */
+
+import { Reader, Writer, wordAt } from "../../../util/bytes.js";
+import { DIGEST_BYTES } from "../../../util/hash.js";
+import type { Limits } from "../../config/limits.js";
+import type { AnyLattice } from "../../crdt/registry.js";
+import { type NodeId, type Row, StorageDamage, type World, type Write } from "../../ports.js";
+import { type EntryAges, entriesGoneAfterMs, skewMsMax } from "../../replica/entry-age.js";
+import type { HybridClock } from "../../replica/hybrid-clock.js";
+import { ALL_ROWS, bucketOfRow, isRow, partitionOfRow, placementOfRow, SPACE } from "../../replica/rows.js";
+import type { Layout } from "../../ring/layout.js";
+import type { Ring } from "../../ring/ring.js";
+import { type Due, type DueTime, dueOf, quickDueOf, type Waits } from "./due-time.js";
+import { CollectionProgress } from "./progress.js";
+
+/** An expiry is due by this node's clock, a vote by the slowest trusted clock, and a batch (batch.ts) by the running time. */
+const QUEUES = { expiry: 0, vote: 1, batch: 2 } as const;
+export type Queue = keyof typeof QUEUES;
+
+/** An expiry needs only a majority, so all of them lie in one lane. */
+export const EXPIRY_LANE = 0;
+const TIME_OFFSET = 10;
+const DIGEST_OFFSET = TIME_OFFSET + 8;
+const ROW_OFFSET = DIGEST_OFFSET + 4;
+/** An entry with this digest stands for whichever state its row has. */
+const ANY_STATE = 0;
+const ENTRY_VALUE = Uint8Array.of(0);
+/** A row that is written all the time, and whose due time is unknown, is looked at so often between two votes. */
+const LOOKS_PER_WAIT = 64;
+
+export interface Lane {
+  readonly number: number;
+  readonly owners: readonly NodeId[];
+}
+
+export interface ScheduleEntry {
+  readonly key: Uint8Array;
+  readonly atMs: number;
+  readonly row: Uint8Array;
+}
+
+export interface ScheduleParts extends Pick<World, "storage" | "clock" | "random"> {
+  readonly limits: Limits;
+  readonly ring: Pick<Ring, "self" | "topology" | "partitions">;
+  readonly hybridClock: Pick<HybridClock, "actor" | "upgradedAtUs">;
+  readonly entryAges: Pick<EntryAges, "nowUs" | "passedMs" | "isClockOff">;
+  readonly isClockCompared: () => boolean;
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  readonly floorLagMs: number;
+}
+
+export class Schedule {
+  readonly progress: CollectionProgress;
+  lanes: readonly Lane[] = [];
+  /** Called when a new generation has begun. */
+  onGeneration: (() => void) | undefined;
+  /** The lane of each partition that this node leads, by placement and partition. */
+  private laneOf: readonly (readonly (Lane | undefined)[])[] = [];
+  private layout: Layout | undefined;
+  private readonly waits: Waits;
+
+  constructor(private readonly parts: ScheduleParts) {
+    this.progress = new CollectionProgress(parts.storage, parts.clock);
+    this.waits = { idKeptMs: parts.limits.idKeptMs, floorLagMs: parts.floorLagMs };
+    this.follow();
+  }
+
+  /** Begins anew if this node leads other partitions, may have lost records, or has run as a release without a schedule. */
+  follow(): void {
+    const { ring, hybridClock, storage } = this.parts;
+    const layout = ring.topology.old;
+    if (layout !== this.layout) this.makeLanes(layout);
+    const basis = `${layout.version} ${hybridClock.actor} ${storage.identity()} ${hybridClock.upgradedAtUs}`;
+    if (basis === this.progress.basis) return;
+    this.progress.basis = basis;
+    this.beginAnew();
+  }
+
+  beginAnew(): void {
+    // The number is drawn, because the record with the last one may be damaged.
+    this.progress.generation = this.parts.random.u32() >>> 1;
+    this.progress.walkedTo = ALL_ROWS.from;
+    this.progress.batchedRows = 0;
+    this.onGeneration?.();
+  }
+
+  leads(placement: number, partition: number): boolean {
+    return this.laneOf[placement]?.[partition] !== undefined;
+  }
+
+  /** Adds the changes of a row's entry to the batch that replaces its record. */
+  derive(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, batch: Write[]): void {
+    const lane = this.laneOfRow(row);
+    if (lane === undefined) return;
+    const lattice = this.parts.latticeOf(bucketOfRow(row));
+    if (before !== undefined) {
+      const due = quickDueOf(lattice, before.subarray(DIGEST_BYTES), this.waits);
+      if (typeof due !== "string") batch.push({ key: this.entryKey(lane, row, before, due), value: undefined });
+    }
+    const entry = after && this.entryFor(row, after, quickDueOf(lattice, after.subarray(DIGEST_BYTES), this.waits));
+    if (entry !== undefined) batch.push(entry);
+  }
+
+  dueOf(row: Uint8Array, record: Uint8Array): Due {
+    return dueOf(this.parts.latticeOf(bucketOfRow(row)), record.subarray(DIGEST_BYTES), this.waits);
+  }
+
+  /** The entry of a record, or undefined if it needs none at this node. */
+  entryFor(row: Uint8Array, record: Uint8Array, due: Due): Write | undefined {
+    const lane = this.laneOfRow(row);
+    if (due === "never" || lane === undefined) return undefined;
+    const key = due === "unknown" ? this.lookKey(lane, row) : this.entryKey(lane, row, record, this.notOverdue(due));
+    return { key, value: ENTRY_VALUE };
+  }
+
+  newBatchKey(lane: Lane, dueMs: number): Uint8Array {
+    return this.keyAt("batch", lane.number, dueMs, 4)
+      .u53(this.progress.batchesMade++)
+      .finish();
+  }
+
+  /** The storage keys of what is due in a queue at `nowMs`. */
+  dueBounds(queue: Queue, lane: number, nowMs: number): { from: Uint8Array; to: Uint8Array } {
+    return { from: this.keyAt(queue, lane, 0).finish(), to: this.keyAt(queue, lane, Math.floor(nowMs) + 1).finish() };
+  }
+
+  /** The storage keys of all other generations. */
+  abandonedBounds(): { from: Uint8Array; to: Uint8Array }[] {
+    const startOf = (generation: number) => new Writer(5).u8(SPACE.schedule).u32(generation).finish();
+    return [
+      { from: Uint8Array.of(SPACE.schedule), to: startOf(this.progress.generation) },
+      { from: startOf(this.progress.generation + 1), to: Uint8Array.of(SPACE.schedule + 1) },
+    ];
+  }
+
+  /** Reads from the schedule. If it is damaged, a new generation begins, and the result is undefined. */
+  read<Result>(reading: () => Result): Result | undefined {
+    try {
+      return reading();
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      this.beginAnew();
+      return undefined;
+    }
+  }
+
+  private keyAt(queue: Queue, lane: number, atMs: number, moreBytes = 0): Writer {
+    const writer = new Writer(ROW_OFFSET + moreBytes).u8(SPACE.schedule).u32(this.progress.generation);
+    const timeMs = Math.min(Math.max(0, Math.ceil(atMs)), Number.MAX_SAFE_INTEGER);
+    return writer.u8(QUEUES[queue]).u32(lane).u53(timeMs);
+  }
+
+  private entryKey(lane: Lane, row: Uint8Array, record: Uint8Array, { work, atMs }: DueTime): Uint8Array {
+    const writer = this.keyAt(work, work === "expiry" ? EXPIRY_LANE : lane.number, atMs, row.length);
+    return writer.u32(wordAt(record, 0)).raw(row).finish();
+  }
+
+  /** The entry of a row whose due time is unknown. Its time is rounded up, so that many writes make one entry. */
+  private lookKey(lane: Lane, row: Uint8Array): Uint8Array {
+    const { limits, entryAges } = this.parts;
+    const stepMs = Math.ceil(Math.max(limits.reapIntervalMs, entriesGoneAfterMs(limits) / LOOKS_PER_WAIT));
+    const atMs = (Math.floor((entryAges.nowUs() / 1000 - skewMsMax(limits)) / stepMs) + 1) * stepMs;
+    return this.keyAt("vote", lane.number, atMs, row.length).u32(ANY_STATE).raw(row).finish();
+  }
+
+  /** A row that is overdue, such as a tombstone with an old stamp, queues up behind those that are due now. */
+  private notOverdue(due: DueTime): DueTime {
+    const { entryAges, isClockCompared } = this.parts;
+    const atMs = entryAges.passedMs + 1;
+    return due.atMs < atMs && isClockCompared() && !entryAges.isClockOff ? { work: due.work, atMs } : due;
+  }
+
+  private laneOfRow(row: Uint8Array): Lane | undefined {
+    return this.laneOf[placementOfRow(row)]?.[partitionOfRow(row, this.parts.ring.partitions)];
+  }
+
+  /** The placement of a new bucket comes last, so the lanes that exist keep their numbers. */
+  private makeLanes(layout: Layout): void {
+    const byOwners = new Map<string, Lane>();
+    const laneWith = (owners: readonly NodeId[]) => {
+      if (owners[0] !== this.parts.ring.self) return undefined;
+      const name = [...owners].sort().join();
+      if (!byOwners.has(name)) byOwners.set(name, { number: byOwners.size, owners });
+      return byOwners.get(name);
+    };
+    this.layout = layout;
+    this.laneOf = layout.owners.map((partitions) => partitions.map(laneWith));
+    this.lanes = [...byOwners.values()];
+  }
+}
+
+/** The due time in the key of an entry or a batch. */
+export function timeInKey(key: Uint8Array): number {
+  return new Reader(key.subarray(TIME_OFFSET)).u53();
+}
+
+/** Throws StorageDamage. */
+export function entryIn({ key }: Row): ScheduleEntry {
+  const row = key.subarray(ROW_OFFSET);
+  if (!isRow(row)) throw new StorageDamage("an entry of the schedule of tombstone collection names no row");
+  return { key, atMs: timeInKey(key), row };
+}
+
+/** Whether an entry stands for this record. If not, the write of the record has made another entry. */
+export function standsFor({ key }: ScheduleEntry, record: Uint8Array | undefined): record is Uint8Array {
+  const digest = wordAt(key, DIGEST_OFFSET);
+  return record !== undefined && (digest === ANY_STATE || digest === wordAt(record, 0));
+}

@@ -1,0 +1,147 @@
+/**
+ * The votes of tombstone collection, as the leader of the rows holds them. core/replica/tombstones.ts has the rules.
+ *
+ *     due entries  ->  first vote  ->  a batch waits for hours  ->  second vote  ->  all owners delete the rows
+ *
+ * A row that was written meanwhile drops out, because that write has made a new entry.
+ */
+
+import { equalBytes, NO_BYTES } from "../../../util/bytes.js";
+import type { Write } from "../../ports.js";
+import { unlessDamaged } from "../../replica/damage.js";
+import { entriesGoneAfterMs } from "../../replica/entry-age.js";
+import { digestOfRecord } from "../../replica/rows.js";
+import type { Tombstones } from "../../replica/tombstones.js";
+import type { LayoutHistory } from "../../ring/topology.js";
+import type { Collectable } from "../../rpc/messages.js";
+import type { SyncParts } from "../blocks.js";
+import { type Candidate, collectAtOwners, pollVotes, type Unanimous } from "../tombstone-poll.js";
+import { type Batch, type FirstVote, namesOf } from "./batch.js";
+import { type Lane, type Schedule, type ScheduleEntry, standsFor } from "./schedule.js";
+import { type StripParts, strip, strippedOf } from "./strip.js";
+
+export interface VotesParts extends StripParts, Pick<SyncParts, "storage"> {
+  readonly schedule: Schedule;
+  readonly tombstones: Pick<Tombstones, "collectable">;
+  readonly layoutHistory: LayoutHistory;
+  /** Whether the feeds allow the collection of a row's tombstone now: see journal-upkeep.ts. */
+  readonly mayCollect: (row: Uint8Array) => boolean;
+}
+
+/** What is left of the rows of a vote. */
+export interface VoteResult {
+  readonly batches: readonly Batch[];
+  /** The changes of the schedule's entries. */
+  readonly writes: readonly Write[];
+  /** The rows that a feed has kept from their second vote. */
+  readonly heldRows: number;
+}
+
+/** `stripped` is the state without its expired values, if the owners are to get that before the wait. */
+type Dying = Candidate & { readonly stripped: Uint8Array | undefined };
+
+export class Votes {
+  constructor(private readonly parts: VotesParts) {}
+
+  /** Holds the first vote on the rows of due entries. If they are large, only the first entries are dealt with. */
+  onEntries({ owners }: Lane, entries: readonly ScheduleEntry[], onDone: (result: VoteResult) => void): void {
+    const { storage, tombstones, limits } = this.parts;
+    const candidates: Dying[] = [];
+    const writes: Write[] = [];
+    let bytes = 0;
+    for (const entry of entries) {
+      if (bytes >= limits.scanBytesMax) break;
+      const { key, row } = entry;
+      const record = unlessDamaged(() => storage.durable(row), NO_BYTES);
+      bytes += record?.length ?? 0;
+      writes.push({ key, value: undefined });
+      if (record === undefined || (record !== NO_BYTES && !standsFor(entry, record))) continue;
+      const collectable = unlessDamaged(() => tombstones.collectable(row, record, undefined), undefined);
+      if (collectable === undefined) writes.push(...this.laterEntry(row, record));
+      else candidates.push({ ...collectable, owners, stripped: strippedOf(this.parts, collectable, record) });
+    }
+    this.vote(candidates, { firstVote: undefined, failures: 0 }, (batches) => onDone({ batches, writes, heldRows: 0 }));
+  }
+
+  /** Holds the next vote on the rows of a batch that is due. */
+  onBatch({ owners }: Lane, batch: Batch, onDone: (result: VoteResult) => void): void {
+    const { storage, mayCollect } = this.parts;
+    const isFirst = batch.firstVote === undefined;
+    const held: Collectable[] = [];
+    const candidates: Dying[] = [];
+    for (const voted of batch.rows) {
+      if (!isFirst && voted.upToUs === 0 && !mayCollect(voted.row)) {
+        held.push(voted);
+        continue;
+      }
+      const record = unlessDamaged(() => storage.durable(voted.row), NO_BYTES);
+      if (record === undefined || (record !== NO_BYTES && !this.isUnchanged(voted, record))) continue;
+      candidates.push({ ...voted, owners, stripped: isFirst ? strippedOf(this.parts, voted, record) : undefined });
+    }
+    this.vote(candidates, batch, (batches) => {
+      onDone({ batches: [...batches, failed(batch, held)], writes: [], heldRows: held.length });
+    });
+  }
+
+  /** The entry for a row of which nothing can be collected yet. */
+  private laterEntry(row: Uint8Array, record: Uint8Array): Write[] {
+    const { schedule, entryAges } = this.parts;
+    const due = schedule.dueOf(row, record);
+    const isOverdue = typeof due !== "string" && due.work === "vote" && due.atMs <= entryAges.passedMs;
+    const entry = schedule.entryFor(row, record, isOverdue ? "unknown" : due);
+    return entry === undefined ? [] : [entry];
+  }
+
+  private isUnchanged({ row, upToUs, digest }: Collectable, record: Uint8Array): boolean {
+    if (upToUs === 0) return equalBytes(digestOfRecord(record), digest);
+    const present = unlessDamaged(() => this.parts.tombstones.collectable(row, record, upToUs), undefined);
+    return present !== undefined && equalBytes(present.digest, digest);
+  }
+
+  /** One poll serves as either vote: it is the second if a first one still holds. */
+  private vote(candidates: readonly Dying[], batch: Omit<Batch, "rows">, onDone: (batches: Batch[]) => void): void {
+    const { schedule, layoutHistory, meter } = this.parts;
+    const moment = layoutHistory.now();
+    const askedAtMs = schedule.progress.runningMs();
+    pollVotes(this.parts, candidates, (unanimous) => {
+      const voters = namesOf(unanimous[0]?.voters ?? new Map());
+      const { firstVote } = batch;
+      const isSecond = firstVote !== undefined && this.stillHolds(firstVote, voters, askedAtMs);
+      const kept = firstVote === undefined ? 0 : candidates.length - (isSecond ? unanimous.length : 0);
+      if (kept > 0) meter.count("murmur_tombstone_votes_broken_total", {}, kept);
+      if (isSecond) {
+        collectAtOwners(this.parts, unanimous, (collected) => onDone([failed(batch, without(candidates, collected))]));
+        return;
+      }
+      const vote = { atMs: schedule.progress.runningMs(), voters, moment };
+      const agreed = unanimous.map(({ candidate }: Unanimous<Dying>) => candidate);
+      // A stripped row is a new state, with an entry and a first vote of its own.
+      strip(this.parts, agreed, (stripped) => {
+        const waiting = { rows: without(agreed, stripped), firstVote: vote, failures: 0 };
+        onDone([waiting, failed(batch, without(candidates, agreed))]);
+      });
+    });
+  }
+
+  private stillHolds(first: FirstVote, voters: string, askedAtMs: number): boolean {
+    const { limits, layoutHistory } = this.parts;
+    // The limits may have been raised since the batch was stored.
+    if (askedAtMs < secondVoteMs(first, limits)) return false;
+    // During a change, even a cancelled one, other nodes had the rows, and may have sent older states on their way.
+    return first.voters === voters && layoutHistory.isUnchangedSince(first.moment);
+  }
+}
+
+/** The running time from which no entry from before a first vote is accepted. The 1 makes up for rounding. */
+export function secondVoteMs({ atMs }: FirstVote, limits: VotesParts["limits"]): number {
+  return atMs + 1 + entriesGoneAfterMs(limits);
+}
+
+function failed({ firstVote, failures }: Omit<Batch, "rows">, rows: readonly Collectable[]): Batch {
+  return { rows, firstVote, failures: failures + 1 };
+}
+
+function without<Item>(all: readonly Item[], some: readonly Item[]): Item[] {
+  const excluded = new Set(some);
+  return all.filter((item) => !excluded.has(item));
+}
