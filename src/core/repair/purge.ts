@@ -3,6 +3,9 @@
  *
  * It needs no vote, because the mark answers for the cells that are gone (core/replica/marks.ts). The purge notes on disk are its
  * queue. Each step takes some of them in their order, and deletes a slice of cells for each.
+ *
+ * A step waits for its commit and its turn, and clients may write any number of cells meanwhile. So steps grow by what is
+ * written while the purge is under way, or busy queues would outrun it.
  */
 import { equalBytes } from "../../util/bytes.js";
 import { type ClearMark, purgedCell } from "../crdt/clear-mark.js";
@@ -31,10 +34,14 @@ type PurgeParts = Pick<SyncParts, "storage" | "limits" | "meter" | "merkle" | "l
 
 /** A delete costs much more than a read, so a step takes this share of the rows that a scan may read. */
 const SHARE_OF_SCAN = 1 / 4;
+/** For each cell that is written, the purge may delete so many more. With more than one, a backlog shrinks. */
+const CREDIT_PER_WRITE = 2;
+/** A step grows by at most this many scans, because requests wait for it. */
+const CREDIT_SCANS_MAX = 16;
 
 export class Purge implements Job {
   readonly name = "purge";
-  readonly priority = "yielding";
+  readonly priority = "steady";
   private readonly job: JobRun;
   /** The position among the purge notes at which the present round goes on. */
   private cursor = PURGE_NOTES.from;
@@ -43,9 +50,12 @@ export class Purge implements Job {
   private hasAdvanced = false;
   /** The last cell that the last step has read. The next one most likely goes on there. */
   private lastCell: Uint8Array | undefined;
+  /** By how much the next steps may exceed their usual size. It is undefined while the purge rests. */
+  private credit: { rows: number; bytes: number } | undefined;
 
   constructor(private readonly parts: PurgeParts) {
     this.job = parts.jobs.add(this);
+    parts.merkle.watch({ onChange: (row, _, record) => this.onStored(row, record), onInvalid: () => {} });
   }
 
   start(): void {
@@ -57,42 +67,59 @@ export class Purge implements Job {
     // The note may lie before the cursor, so another round must follow the present one.
     this.hasFound = true;
     this.hasAdvanced = true;
+    this.credit ??= { rows: 0, bytes: 0 };
     this.job.wake();
   }
 
   nextReads(): Read[] {
-    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    const rowsMax = this.parts.limits.scanRowsMax + (this.credit?.rows ?? 0);
+    const bytesMax = this.parts.limits.scanBytesMax + (this.credit?.bytes ?? 0);
     const from = this.lastCell;
     return from === undefined ? [] : [{ from, to: rowWithSort(from, Uint8Array.of(0xff)), rowsMax, bytesMax }];
   }
 
   step(step: Step): void {
     const { storage, limits } = this.parts;
-    let rowsMax = Math.ceil(limits.scanRowsMax * SHARE_OF_SCAN);
+    const credit = this.credit ?? { rows: 0, bytes: 0 };
+    const usualRows = Math.ceil(limits.scanRowsMax * SHARE_OF_SCAN);
     const from = this.cursor;
     // The round ends here if no notes follow, or if they cannot be read.
     this.cursor = PURGE_NOTES.from;
     this.lastCell = undefined;
-    const notes = storage.scan(from, PURGE_NOTES.to, Math.ceil(rowsMax / SCAN_COST_ROWS));
+    const notes = storage.scan(from, PURGE_NOTES.to, Math.ceil(usualRows / SCAN_COST_ROWS) + credit.rows);
     if (notes.length === 0) return step.end(this.endRound());
     this.hasFound = true;
-    let bytesMax = limits.scanBytesMax;
+    let rowsMax = usualRows + credit.rows;
+    let bytesMax = limits.scanBytesMax + credit.bytes;
     for (const { key } of notes) {
       if (rowsMax <= 0 || bytesMax <= 0) break;
       this.cursor = positionAfter(key);
       const rows = this.purgeSome(key, { rowsMax, bytesMax });
-      rowsMax -= rows.length;
+      rowsMax -= Math.max(1, rows.length);
       for (const { value } of rows) bytesMax -= value.length;
       this.lastCell = rows.at(-1)?.key;
       step.count(rows.length);
     }
+    this.credit = {
+      rows: Math.max(0, Math.min(credit.rows, rowsMax)),
+      bytes: Math.max(0, Math.min(credit.bytes, bytesMax)),
+    };
     step.commit([], () => busy());
+  }
+
+  private onStored(row: Uint8Array, record: Uint8Array | undefined): void {
+    const { credit } = this;
+    const { limits, latticeOf } = this.parts;
+    if (credit === undefined || record === undefined || latticeOf(bucketOfRow(row)).hasMarks !== true) return;
+    credit.rows = Math.min(credit.rows + CREDIT_PER_WRITE, CREDIT_SCANS_MAX * limits.scanRowsMax);
+    credit.bytes = Math.min(credit.bytes + CREDIT_PER_WRITE * record.length, CREDIT_SCANS_MAX * limits.scanBytesMax);
   }
 
   private endRound(): Outcome {
     const { hasFound, hasAdvanced } = this;
     this.hasFound = false;
     this.hasAdvanced = false;
+    if (!hasFound || !hasAdvanced) this.credit = undefined;
     if (!hasFound) return done();
     return hasAdvanced ? busy() : blocked(UNTIL_REPAIRED, this.parts.limits.healRetryMs);
   }

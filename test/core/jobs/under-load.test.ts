@@ -2,17 +2,25 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { JOB_NAMES, type JobName } from "../../../src/core/jobs/job.js";
+import type { Clock } from "../../../src/core/ports.js";
+import { ALL_ROWS, sortOfRow } from "../../../src/core/replica/rows.js";
 import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, IndexedCluster, putOf } from "../indexed-cluster.js";
 
 const LAG_MS = 40;
 
-/** Makes the timers of n1 late, and keeps a request running there. */
-function overload(cluster: IndexedCluster): void {
+/** Makes the timers of n1 late, and returns the function that sets a punctual one. */
+function makeTimersLate(cluster: IndexedCluster): Clock["after"] {
   const clock = cluster.nodeClock("n1");
   const after = clock.after.bind(clock);
   clock.after = (delayMs, fn) => after(delayMs + LAG_MS, fn);
+  return after;
+}
+
+/** Makes the timers of n1 late, and keeps a request running there. */
+function overload(cluster: IndexedCluster): void {
+  const after = makeTimersLate(cluster);
   const write = (n: number): void =>
     cluster.member("n1").write({ ...putOf(`k${n % 50}`, { n }), level: "ALL" }, () => after(1, () => write(n + 1)));
   write(0);
@@ -69,6 +77,34 @@ test("every job completes a pass on an overloaded node", () => {
   }
   awaitPasses(cluster, ["hand-over"]);
 });
+
+for (const [name, keys, cells] of [
+  ["one long queue", 1, 30],
+  ["many short rows", 10, 1],
+] as const) {
+  test(`the purge keeps up with the clears of ${name} on an overloaded node`, () => {
+    const bucket = "row of register";
+    const cluster = new IndexedCluster({ partitions: 8, types: [bucket], limits: { scanRowsMax: 16 } });
+    makeTimersLate(cluster);
+    const node = cluster.member("n2");
+    const rounds = 40;
+    let written = 0;
+    for (let round = 0; round < rounds; round++) {
+      const names = Array.from({ length: keys }, (_, index) => (keys === 1 ? "queue" : `${round}/${index}`));
+      for (const key of names.flatMap((each) => Array<string>(cells).fill(each))) {
+        const sort = utf8(String(written++).padStart(6, "0"));
+        node.write({ ...putOf(key, 1), bucket, sort }, ({ ok }) => assert.ok(ok));
+      }
+      cluster.run(LAG_MS);
+      const range = { bucket, from: undefined, to: undefined, level: "QUORUM", deadlineMs: 5000 } as const;
+      for (const key of names) node.clear({ ...range, key: utf8(key) }, ({ ok }) => assert.ok(ok));
+      cluster.run(LAG_MS);
+    }
+    const rows = cluster.disk("n1").scan(ALL_ROWS.from, ALL_ROWS.to, 2 * written, Number.POSITIVE_INFINITY);
+    const left = rows.filter(({ key }) => sortOfRow(key).length > 0).length;
+    assert.ok(left <= 4 * keys * cells, `${left} of ${written} cells are left`);
+  });
+}
 
 test("the slow scrub, which begins anywhere, has made a pass only when it has read all rows", () => {
   const cluster = new IndexedCluster({ limits: { scanRowsMax: 16, scrubIntervalMs: 30_000 } }).fill(200);
