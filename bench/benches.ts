@@ -113,5 +113,9 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "how long a node takes to start, and its idle memory",
       load: () => import("./membership/start-time.js"),
     },
+    soak: {
+      purpose: "whether files, dead records, memory and p99 level off in 30 minutes of mixed load with restarts",
+      load: () => import("./soak/soak.js"),
+    },
   }),
 );

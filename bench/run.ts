@@ -12,6 +12,7 @@ import { closeAll, INTERRUPTED, interruptWith } from "./shared/closing.js";
 import { startCleanup } from "./shared/leftovers.js";
 import { type BenchOptions, circumstances, type Result, save, tableText } from "./shared/report.js";
 import { SIZE_FLAGS, SIZE_HELP, sizeOptionsOf } from "./size/options.js";
+import { SOAK_FLAGS, SOAK_HELP, soakOptionsOf } from "./soak/options.js";
 
 const RESULTS_FOLDER = fileURLToPath(new URL("../../bench/results/", import.meta.url));
 const EXIT = { ok: 0, failure: 1, usage: 2 } as const;
@@ -58,13 +59,16 @@ function callOf(args: readonly string[]) {
     profile: { type: "boolean" },
     help: { type: "boolean" },
     ...SIZE_FLAGS,
+    ...SOAK_FLAGS,
   } as const;
   const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true });
-  const { quick = false, profile = false, help, ...size } = values;
+  const { quick = false, profile = false, help } = values;
   const asked = positionals.flatMap((word) => (word === "all" ? [...BENCHES.keys()] : word));
-  const [flag] = Object.keys(size);
-  if (flag !== undefined && !asked.includes("size")) throw new TypeError(`--${flag} is an option of size`);
-  return { asked, help, profile, quick, size: sizeOptionsOf(size) };
+  for (const [name, flags] of Object.entries({ size: SIZE_FLAGS, soak: SOAK_FLAGS })) {
+    const flag = Object.keys(values).find((given) => given in flags);
+    if (flag !== undefined && !asked.includes(name)) throw new TypeError(`--${flag} is an option of ${name}`);
+  }
+  return { asked, help, profile, quick, size: sizeOptionsOf(values), soak: soakOptionsOf(values) };
 }
 
 function listText(): string {
@@ -79,6 +83,7 @@ function listText(): string {
     "--quick shows that a bench works; do not quote its figures.",
     "--profile adds where the nodes spend the CPU time of a request (Linux). The profiler slows them down.",
     SIZE_HELP,
+    SOAK_HELP,
   ].join("\n");
 }
 

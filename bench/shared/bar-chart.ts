@@ -97,7 +97,7 @@ function scaleOf(bars: readonly Bar[], leftPx: number, rightPx: number): Scale {
 }
 
 /** 1, 2 or 5 times a power of ten, no smaller than `least`. */
-function niceStep(least: number): number {
+export function niceStep(least: number): number {
   const power = 10 ** Math.floor(Math.log10(least));
   const factor = [1, 2, 5, 10].find((candidate) => candidate * power >= least) ?? 10;
   return factor * power;

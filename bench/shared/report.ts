@@ -7,8 +7,10 @@ import { availableParallelism, loadavg } from "node:os";
 import { join } from "node:path";
 import { type CurvePanel, curveChart } from "../../src/cli/bench/svg.js";
 import type { SizeOptions } from "../size/options.js";
+import type { SoakOptions } from "../soak/options.js";
 import { barChart } from "./bar-chart.js";
 import type { Spread } from "./spread.js";
+import { type Timeline, timeChart } from "./time-chart.js";
 
 /** How much of a bench to run. */
 export interface BenchOptions {
@@ -17,6 +19,7 @@ export interface BenchOptions {
   /** For tests: the smallest run that still uses all code. */
   readonly tiny?: boolean;
   readonly size?: SizeOptions;
+  readonly soak?: SoakOptions;
   /** Called with the present step. */
   readonly onProgress?: (text: string) => void;
   /** A long bench calls this with the figures of each step when the step is done, so that an interruption loses little. */
@@ -51,10 +54,14 @@ export interface Result extends Table {
   /** Further tables, below the first. */
   readonly more?: readonly Table[];
   readonly notes: readonly string[];
-  /** A step has failed, so figures are missing. A note says which. */
+  /** A check has failed, or a step, so that figures are missing. A note says which. */
   readonly hasFailed?: boolean;
   /** Curves, shown in the picture in place of bars. */
   readonly panels?: readonly CurvePanel[];
+  /** Measures over time, shown in the picture in place of bars. */
+  readonly timeline?: Timeline;
+  /** The measurements behind the tables, which only the JSON has. */
+  readonly samples?: readonly object[];
   /** The column that the picture shows; by default the first measure. */
   readonly charted?: string;
   /** Rows with this label are the ones that others are compared with; drawn grey. */
@@ -123,7 +130,8 @@ function linesOf(table: Table): string[] {
 
 /** The result as a picture: its curves, or one bar per row. */
 export function chartText(result: Result, measured: Circumstances): string {
-  const { title, panels } = result;
+  const { title, panels, timeline } = result;
+  if (timeline !== undefined) return timeChart(title, timeline, setting(measured));
   if (panels !== undefined) return curveChart({ title, panels, footer: setting(measured) });
   const labels = result.columns.filter(({ isLabel }) => isLabel);
   const column = chartedColumn(result);

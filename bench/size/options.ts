@@ -54,7 +54,7 @@ export function sizeOptionsOf({ keys, bytes, nodes, beside, synced, alone }: Giv
   };
 }
 
-function wholeNumber(name: string, text: string | undefined, least: number, most: number): number | undefined {
+export function wholeNumber(name: string, text: string | undefined, least: number, most: number): number | undefined {
   if (text === undefined) return undefined;
   const number = Number(text);
   if (Number.isInteger(number) && number >= least && number <= most) return number;

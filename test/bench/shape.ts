@@ -22,6 +22,7 @@ export async function assertRuns(name: string): Promise<void> {
   const result = await (await load()).run(OPTIONS);
   assert.equal(result.name, name);
   assert.equal(result.command, `npm run bench -- ${name}`);
+  assert.ok(result.hasFailed !== true, result.notes.join("\n"));
   assertShape(result);
 }
 
@@ -30,7 +31,7 @@ function assertShape(result: Result): void {
   const lines = tableText(result, MEASURED).split("\n");
   assert.deepEqual([lines[0], lines[1]?.includes(process.version)], [result.title, true]);
   const picture = chartText(result, MEASURED);
-  const curves = result.panels?.flatMap((panel) => panel.curves);
+  const curves = (result.timeline ?? result).panels?.flatMap((panel): readonly object[] => panel.curves);
   const [mark, count] =
     curves === undefined ? ['<rect class="bar', result.rows.length] : ['<path class="curve', curves.length];
   assert.equal(picture.split(mark).length - 1, count, "a bar for each row, or every curve");
