@@ -55,7 +55,9 @@ const TOGETHER = [
   ["core/crdt"],
 ];
 /** Long tests whose names begin so run first. They do the same each time, so a failure there is never a matter of luck. */
-const DETERMINISTIC = ["sim/", "core/crdt/", "core/agreement/"];
+const DETERMINISTIC = ["sim/simulation", "sim/", "core/crdt/", "core/agreement/"];
+/** These take longest among the tests with real processes. They start first, so that no core is idle at the end. */
+const LONGEST = ["bench/", "web/"];
 /** So many of the other long tests run at a time. */
 const PATIENT_AT_ONCE = 3;
 const SLOWEST_SHOWN = 10;
@@ -83,6 +85,12 @@ const V8_FLAGS = [
   ...["--single-threaded-gc", "--min-semi-space-size=16"],
   ...(process.version.startsWith("v20.") ? ["--interrupt-budget=600000"] : []),
 ];
+
+/**
+ * Only these tests reach a registry. The others run without NODE_EXTRA_CA_CERTS, because reading that file can take
+ * longer than the rest of Node's start, and they start thousands of processes.
+ */
+const INSTALLING = /fresh-project/;
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const isLong = process.argv.includes("--long");
@@ -159,10 +167,14 @@ async function runLong(): Promise<number> {
 }
 
 function stagesOf(names: readonly string[]): { title: string; names: string[]; atOnce: number }[] {
-  const beginningWith = (starts: string[]) => names.filter((name) => starts.some((start) => name.startsWith(start)));
+  const beginningWith = (starts: string[]) => [
+    ...new Set(starts.flatMap((start) => names.filter((name) => name.startsWith(start)))),
+  ];
   const deterministic = beginningWith(DETERMINISTIC);
   const alone = beginningWith(ALONE);
-  const patient = names.filter((name) => !deterministic.includes(name) && !alone.includes(name));
+  const patient = beginningWith([...LONGEST, ""]).filter(
+    (name) => !deterministic.includes(name) && !alone.includes(name),
+  );
   return [
     { title: "deterministic tests", names: deterministic, atOnce: 2 },
     { title: "tests with real processes", names: patient, atOnce: PATIENT_AT_ONCE },
@@ -192,6 +204,7 @@ async function run(
   const concurrency = `--test-concurrency=${availableParallelism()}`;
   const runner = spawn(process.execPath, [...V8_FLAGS, "--test", concurrency, ...files], {
     cwd: root,
+    env: files.some((file) => INSTALLING.test(file)) ? process.env : { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
     stdio: ["inherit", output, output],
     detached: true,
   });
