@@ -108,6 +108,9 @@ const KEPT_BYTES_MAX = 64 * 1024;
 /** Splits a 64-bit integer into two words, without a BigInt for each of them. */
 const word64 = new DataView(new ArrayBuffer(8));
 
+/** Each new BigInt is an allocation, and a busy counter has thousands of small increments. */
+const SMALL_BIGINTS: readonly bigint[] = Array.from({ length: 256 }, (_, value) => BigInt(value));
+
 export const NO_BYTES: Uint8Array = new Uint8Array(0);
 
 /** Unsigned lexicographic order: negative, zero or positive. */
@@ -193,7 +196,8 @@ export class Writer {
   /** A non-negative safe integer in one byte for each seven of its bits, the lowest first (LEB128). */
   varint(value: number): this {
     let rest = value;
-    for (; rest > 0x7f; rest = Math.floor(rest / 128)) this.u8((rest % 128) | 0x80);
+    // The lowest bits of a safe integer survive its conversion to 32 bits, which is much quicker than a remainder.
+    for (; rest > 0x7f; rest = Math.floor(rest / 128)) this.u8((rest & 0x7f) | 0x80);
     return this.u8(rest);
   }
 
@@ -334,14 +338,24 @@ export class Reader {
 
   /** An integer that `varint` wrote. Only the shortest form is accepted. */
   varint(): number {
-    let value = 0;
-    for (let unit = 1; ; unit *= 128) {
-      const byte = this.u8();
+    const first = this.u8();
+    return first <= 0x7f ? first : this.longVarint(first);
+  }
+
+  private longVarint(first: number): number {
+    const { buffer } = this;
+    let at = this.offset;
+    let value = first & 0x7f;
+    let byte = first;
+    for (let unit = 128; byte > 0x7f && at < buffer.length && unit < 2 ** 53; unit *= 128) {
+      byte = buffer[at++] as number;
       value += (byte & 0x7f) * unit;
-      if (!Number.isSafeInteger(value)) throw new MalformedBytes("an integer beyond 2^53");
-      if (byte <= 0x7f && (byte > 0 || unit === 1)) return value;
-      if (byte === 0) throw new MalformedBytes("an integer in more bytes than it takes");
     }
+    this.offset = at;
+    if (byte > 0x7f && at === buffer.length) throw new MalformedBytes("an integer without its end");
+    if (byte > 0x7f || value > Number.MAX_SAFE_INTEGER) throw new MalformedBytes("an integer beyond 2^53");
+    if (byte === 0) throw new MalformedBytes("an integer in more bytes than it takes");
+    return value;
   }
 
   /** Reads a double, and refuses NaN and the infinities. */
@@ -355,6 +369,16 @@ export class Reader {
     word64.setUint32(0, this.u32());
     word64.setUint32(4, this.u32());
     return word64.getBigUint64(0);
+  }
+
+  /** A signed integer that `u64` wrote. */
+  i64(): bigint {
+    const at = this.take(8);
+    const low = wordAt(this.buffer, at + 4);
+    if (low < SMALL_BIGINTS.length && wordAt(this.buffer, at) === 0) return SMALL_BIGINTS[low] as bigint;
+    word64.setUint32(0, wordAt(this.buffer, at));
+    word64.setUint32(4, low);
+    return word64.getBigInt64(0);
   }
 
   raw(length: number): Uint8Array {
@@ -405,6 +429,15 @@ export class Reader {
     const text = this.utf8(this.u16());
     if (text === undefined) throw new MalformedBytes("a text that is not UTF-8");
     return text;
+  }
+
+  skip(length: number): void {
+    this.take(length);
+  }
+
+  /** The bytes that are left, which stay unread. */
+  peekRest(): Uint8Array {
+    return this.buffer.subarray(this.offset);
   }
 
   rest(): Uint8Array {
