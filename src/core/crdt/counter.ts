@@ -15,13 +15,13 @@
  * A deleted counter is absent. A counter with increments that cancel out is 0.
  */
 import { MalformedBytes, NO_BYTES, Reader, utf8, Writer } from "../../util/bytes.js";
-import { joinSorted } from "../../util/sorted.js";
+import { countBefore, joinSorted } from "../../util/sorted.js";
 import {
   type Context,
   contextOfDot,
   contextUpTo,
-  covers,
   EMPTY_CONTEXT,
+  includes,
   isEmptyContext,
   joinContexts,
   lastStampOf,
@@ -35,10 +35,10 @@ import {
   renameSeen,
   unseenItems,
 } from "./dot-store.js";
-import type { Lattice, View } from "./lattice.js";
+import type { Forgotten, Lattice, View } from "./lattice.js";
 import type { Change, OpRefusal, UnstampedChange } from "./operation.js";
 import type { Renaming } from "./stamp.js";
-import { type Actor, compareStamps, type Stamp } from "./stamp.js";
+import { type Actor, compareStamps, isAmong, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** A pending increment under the stamp of its change. */
@@ -61,12 +61,25 @@ export type Pending = readonly PendingIncrement[];
 export const NOTHING_PENDING: Pending = [];
 
 export function joinPending(a: Pending, b: Pending, contexts: JoinContexts): Pending {
-  return joinItems(a, b, contexts, larger);
+  // The replicas of a busy counter differ only in the last few of thousands of increments.
+  let equal = 0;
+  while (equal < a.length && equal < b.length && isSame(a[equal] as PendingIncrement, b[equal] as PendingIncrement))
+    equal++;
+  const ours = a.slice(equal);
+  const theirs = b.slice(equal);
+  const rest = joinItems(ours, theirs, contexts, larger);
+  return rest === ours ? a : rest === theirs ? b : a.slice(0, equal).concat(rest);
+}
+
+function isSame(a: PendingIncrement, b: PendingIncrement): boolean {
+  return a.timeUs === b.timeUs && a.actor === b.actor && a.by === b.by;
 }
 
 /** The pending increments with one more. */
 export function withIncrement(pending: Pending, { timeUs, actor }: Stamp, by: number): Pending {
-  return [...pending, { timeUs, actor, by: BigInt(by) }].sort(compareStamps);
+  const added = { timeUs, actor, by: BigInt(by) };
+  const place = countBefore(pending, (each) => compareStamps(each, added) <= 0);
+  return pending.toSpliced(place, 0, added);
 }
 
 export function sumPending(pending: Pending): bigint {
@@ -99,6 +112,22 @@ export function foldPending(pending: Pending, upToUs: number): Pending {
 }
 
 /**
+ * Gives each increment up to `upToUs` the amount that `folded` has under its dot. A join with `folded` then drops the
+ * other increments that went into that sum, and keeps any that the owners had not seen when they added up.
+ */
+export function withSums(pending: Pending, folded: Pending, { upToUs, repeats }: Forgotten): Pending {
+  // An earlier copy of the sum's last increment may have arrived since the vote. Its dot is then gone, but was not removed.
+  const isRenamed = (sum: Stamp) => repeats.some((dots) => isAmong(sum, dots) && isAmong(dots[0], pending));
+  return joinSorted(pending, pendingUpTo(folded, upToUs), compareStamps, (ours, sum) =>
+    sum !== undefined && (ours !== undefined || isRenamed(sum)) ? sum : ours,
+  );
+}
+
+export function amountsUpTo(pending: Pending, upToUs: number): bigint[] {
+  return pendingUpTo(pending, upToUs).map(({ by }) => by);
+}
+
+/**
  * Chooses between two increments with the same dot. They differ only in damaged or hand-made states, and all replicas
  * must choose the same one even then.
  */
@@ -110,19 +139,21 @@ function writePending(writer: Writer, stamps: StampPacker, pending: Pending): vo
   writer.varint(pending.length);
   for (const addition of pending) {
     stamps.write(writer, addition);
-    writer.u64(BigInt.asUintN(64, addition.by));
+    writer.u64(addition.by);
   }
 }
 
 /** Throws MalformedBytes for bytes that `writePending` cannot have written. */
-function readPending(reader: Reader, stamps: StampUnpacker): Pending {
+function readPending(reader: Reader, stamps: StampUnpacker, seen: Context): Pending {
   const pending: PendingIncrement[] = [];
+  let last: Stamp | undefined;
   for (let left = reader.varint(); left > 0; left--) {
-    const { timeUs, actor } = stamps.read();
-    const addition = { timeUs, actor, by: BigInt.asIntN(64, reader.u64()) };
-    const last = pending.at(-1);
+    const addition = { timeUs: stamps.readTime(), actor: stamps.lastActor, by: reader.i64() };
     if (last !== undefined && compareStamps(last, addition) >= 0) throw new MalformedBytes("increments out of order");
+    if (!stamps.isCovered(addition, seen))
+      throw new MalformedBytes("a pending increment that its context does not cover");
     pending.push(addition);
+    last = addition;
   }
   return pending;
 }
@@ -352,6 +383,8 @@ export interface Counter {
   readonly seenPending: Context;
 }
 
+/** The usual size of a pending increment. */
+const PENDING_BYTES = 15;
 const TAG = 3;
 /** The tag of a counter that has, or once had, changes with an id. */
 const TAG_WITH_PENDING = 8;
@@ -364,7 +397,11 @@ function merge(a: Counter, b: Counter): Counter {
   const pending = joinPending(a.pending, b.pending, contexts);
   const seenPending = contexts.both;
   const isOurs = shards === a.shards && pending === a.pending && seenPending === a.seenPending;
-  return isOurs ? a : { shards, pending, seenPending };
+  if (isOurs) return a;
+  // Their state need not be encoded again.
+  const isTheirs =
+    pending === b.pending && includes(b.seenPending, a.seenPending) && mergeShards(b.shards, a.shards) === b.shards;
+  return isTheirs ? b : { shards, pending, seenPending };
 }
 
 function mutate(state: Counter, { op, stamp, id, context }: Change): Counter {
@@ -446,7 +483,7 @@ function fold(state: Counter, upToUs: number): Counter {
 function encode(state: Counter): Uint8Array {
   if (isBottom(state)) throw new TypeError("bottom is not encoded");
   const { shards, pending, seenPending } = state;
-  const writer = new Writer(1 + SHARD_BYTES * shards.length);
+  const writer = new Writer(1 + SHARD_BYTES * shards.length + PENDING_BYTES * pending.length);
   if (isEmptyContext(seenPending)) writer.u8(TAG);
   else writeWithPending(writer.u8(TAG_WITH_PENDING), pending, seenPending);
   writeShards(writer, shards);
@@ -475,10 +512,8 @@ function readWithPending(reader: Reader): Pick<Counter, "pending" | "seenPending
   const stamps = new StampUnpacker(reader);
   const seenPending = stamps.readContext();
   if (isEmptyContext(seenPending)) throw new MalformedBytes("a counter for pending increments that never had any");
-  const pending = readPending(reader, stamps);
+  const pending = readPending(reader, stamps, seenPending);
   stamps.endOfStamps();
-  if (!pending.every((addition) => covers(seenPending, addition)))
-    throw new MalformedBytes("a pending increment that its context does not cover");
   return { pending, seenPending };
 }
 
@@ -515,4 +550,6 @@ export const counter: Lattice<Counter> = {
   seenIn: ({ seenPending }) => seenPending,
   pendingUpTo: pendingBytes,
   fold,
+  withSumsOf: (state, folded, forgotten) => ({ ...state, pending: withSums(state.pending, folded.pending, forgotten) }),
+  amountsUpTo: ({ pending }, upToUs) => [amountsUpTo(pending, upToUs)],
 };

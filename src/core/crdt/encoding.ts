@@ -189,7 +189,7 @@ export function readItems<Item extends Stamp>(
     const dot = stamps.read();
     const last = kept.at(-1);
     if (last !== undefined && compareStamps(last, dot) >= 0) throw new MalformedBytes("dots out of order");
-    if (!covers(context, dot)) throw new MalformedBytes("a dot that its context does not cover");
+    if (!stamps.isCovered(dot, context)) throw new MalformedBytes("a dot that its context does not cover");
     if (!isEmptyContext(removed) && covers(removed, dot)) throw new MalformedBytes("a dot that was removed");
     kept.push(read(dot));
   }

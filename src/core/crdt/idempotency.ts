@@ -9,180 +9,44 @@
  * register cannot do this, because it keeps only its last change: there the second one counts again.
  *
  * The owners forget old ids together, after they have agreed on them (core/replica/tombstones.ts). `floorUs` is the time up
- * to which ids are forgotten. Before a merge, the state with the lower floor also forgets the ids up to the higher one.
- * This is correct only because all owners had the same ids up to that time.
+ * to which ids are forgotten, and pending increments (counter.ts) are added up. Before a merge, the state with the lower
+ * floor also forgets the ids up to the higher one. It takes the sums of the other state, and does not add up its own
+ * increments: it may be a hint from before the vote, which has only some of them.
  *
  * A state that never had ids is the inner state itself, and has the same bytes.
  */
-import { bytesToMapKey, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
-import { countBefore, joinSorted } from "../../util/sorted.js";
-import { type Context, contextOfDot, covers, joinContexts } from "./causal-context.js";
+import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { type Context, contextOfDot, covers, isEmptyContext, joinContexts } from "./causal-context.js";
 import { coversAnyStampOf } from "./dot-store.js";
+import { IdList } from "./id-list.js";
 import type { GrowthLimits, Lattice } from "./lattice.js";
-import { BODY_BYTES, type Change, type ChangeId, ID_BYTES, type OpRefusal, type UnstampedChange } from "./operation.js";
-import { compareStamps, isAmong, type Renaming, type Stamp } from "./stamp.js";
-import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
-
-/** A change that has an id. */
-interface IdempotentChange {
-  /** The change's id and the hash of its operation, with one character for each byte. */
-  readonly name: string;
-  /** The stamps under which owners applied the change, ascending. The first one counts. */
-  readonly dots: readonly [Stamp, ...Stamp[]];
-}
-
-/**
- * The ids of a key's changes, in ascending order of names, none twice. They merge by union.
- *
- * Another operation with the same id is another change here. An owner that knows the first one refuses it.
- */
-type Ids = readonly IdempotentChange[];
-
-const NO_IDS: Ids = [];
-
-const NAME_BYTES = ID_BYTES + BODY_BYTES;
-
-interface JoinedIds {
-  /** The union of both lists of ids. It is our list ITSELF when theirs adds nothing. */
-  readonly ids: Ids;
-  readonly inOurs: readonly Renaming[];
-  readonly inTheirs: readonly Renaming[];
-}
-
-const NO_RENAMINGS: readonly Renaming[] = [];
-
-function joinIds(ours: Ids, theirs: Ids): JoinedIds {
-  if (ours === theirs) return { ids: ours, inOurs: NO_RENAMINGS, inTheirs: NO_RENAMINGS };
-  const inOurs: Renaming[] = [];
-  const inTheirs: Renaming[] = [];
-  const ids = joinSorted(ours, theirs, compareNames, (a, b) => {
-    const both = a === undefined || b === undefined ? ((a ?? b) as IdempotentChange) : joinStampsOfChange(a, b);
-    noteRenaming(inOurs, a, both);
-    noteRenaming(inTheirs, b, both);
-    return both;
-  });
-  return { ids, inOurs, inTheirs };
-}
-
-function compareNames(a: IdempotentChange, b: IdempotentChange): number {
-  return a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
-}
-
-function noteRenaming(renamings: Renaming[], known: IdempotentChange | undefined, { dots }: IdempotentChange): void {
-  if (known?.dots.length === dots.length) return;
-  renamings.push({ from: known?.dots[0], to: dots[0], learnt: without(dots, known?.dots ?? []) });
-}
-
-function without(dots: readonly Stamp[], known: readonly Stamp[]): Stamp[] {
-  return dots.filter((dot) => !isAmong(dot, known));
-}
-
-/** Returns `a` ITSELF when `b` adds no stamp. */
-function joinStampsOfChange(a: IdempotentChange, b: IdempotentChange): IdempotentChange {
-  const added = without(b.dots, a.dots);
-  if (added.length === 0) return a;
-  const [first, ...others] = [...a.dots, ...added].sort(compareStamps) as [Stamp, ...Stamp[]];
-  return { name: a.name, dots: [first, ...others] };
-}
-
-/**
- * The first stamp of the change with this id. Returns undefined if the id is not known, and `other-body` if another
- * operation has used it.
- */
-function findId(ids: Ids, { id, body }: ChangeId): Stamp | "other-body" | undefined {
-  const idName = bytesToMapKey(id);
-  const bodyName = bytesToMapKey(body);
-  const name = idName + bodyName;
-  for (let at = indexOf(ids, idName); ids[at]?.name.startsWith(idName); at++) {
-    if (ids[at]?.name === name) return ids[at]?.dots[0];
-  }
-  return ids[indexOf(ids, idName)]?.name.startsWith(idName) ? "other-body" : undefined;
-}
-
-/** Adds an id that is not known yet. */
-function withId(ids: Ids, { id, body }: ChangeId, dot: Stamp): Ids {
-  const name = bytesToMapKey(id) + bytesToMapKey(body);
-  return ids.toSpliced(indexOf(ids, name), 0, { name, dots: [dot] });
-}
+import type { Change, OpRefusal, UnstampedChange } from "./operation.js";
+import { CLIENT, type Renaming, type Stamp } from "./stamp.js";
 
 /** Extends `context` by the first stamp of each change of which it covers a later stamp. */
-function withFirstStamps(ids: Ids, context: Context): Context {
+function withFirstStamps(ids: IdList, context: Context): Context {
+  if (isEmptyContext(context)) return context;
   let seen = context;
-  for (const { dots } of ids) {
-    const [first, ...others] = dots;
+  for (const [first, ...others] of ids.repeatedStamps()) {
     if (others.some((dot) => covers(context, dot))) seen = joinContexts(seen, contextOfDot(first));
   }
   return seen;
 }
 
-/** The ids of changes whose first stamp is later than `timeUs`; `ids` ITSELF when that is all. */
-function idsAfter(ids: Ids, timeUs: number): Ids {
-  const after = ids.filter(({ dots }) => dots[0].timeUs > timeUs);
-  return after.length === ids.length ? ids : after;
-}
-
-/** The time of the last change that is not among the latest `count`, or 0 if there are no more than `count`. */
-function timeOfAllBut(ids: Ids, count: number): number {
-  if (ids.length <= count) return 0;
-  const times = ids.map(({ dots }) => dots[0].timeUs).sort((a, b) => a - b);
-  return times[ids.length - count - 1] as number;
-}
-
-/** Writes ids canonically. `readIds` finds their end by itself, so the inner state can follow without a length. */
-function writeIds(writer: Writer, ids: Ids): void {
-  writer.varint(ids.length);
-  if (ids.length === 0) return;
-  const stamps = new StampPacker();
-  for (const { dots } of ids) for (const dot of dots) stamps.note(dot);
-  stamps.writeTable(writer);
-  for (const { name, dots } of ids) {
-    writer.latin1(name).varint(dots.length);
-    for (const dot of dots) stamps.write(writer, dot);
-  }
-}
-
-/** Throws MalformedBytes for bytes that `writeIds` cannot have written. */
-function readIds(reader: Reader): Ids {
-  const count = reader.varint();
-  if (count === 0) return NO_IDS;
-  if (count > reader.remaining / NAME_BYTES) throw new MalformedBytes("more ids than bytes");
-  const stamps = new StampUnpacker(reader);
-  const ids: IdempotentChange[] = [];
-  for (let index = 0; index < count; index++) {
-    const name = reader.mapKey(NAME_BYTES);
-    const last = ids.at(-1);
-    if (last !== undefined && last.name >= name) throw new MalformedBytes("ids out of order");
-    ids.push({ name, dots: readDots(reader, stamps) });
-  }
-  stamps.endOfStamps();
-  return ids;
-}
-
-function readDots(reader: Reader, stamps: StampUnpacker): [Stamp, ...Stamp[]] {
-  const dots: Stamp[] = [];
-  for (let left = reader.varint(); left > 0; left--) {
-    const dot = stamps.read();
-    const last = dots.at(-1);
-    if (last !== undefined && compareStamps(last, dot) >= 0) throw new MalformedBytes("stamps out of order");
-    dots.push(dot);
-  }
-  if (dots.length === 0) throw new MalformedBytes("an id of no change");
-  return dots as [Stamp, ...Stamp[]];
-}
-
-/** The index of the first name that is not before `name`. */
-function indexOf(ids: Ids, name: string): number {
-  return countBefore(ids, (each) => each.name < name);
-}
-
 const TAG = 7;
+/** The bytes of the tag and the floor. */
+const BEFORE_IDS_BYTES = 9;
+/** Room for these, and for the table of stamps. */
+const HEAD_BYTES = 256;
+/** While all owners are up, a key takes twice this many ids beyond its bound. */
+const SPARE_IDS = 10_000;
 
 /** A state that has ids, or had ids that are forgotten now. */
 class Identified<State> {
   constructor(
     /** The ids of changes whose first stamp is up to this time are forgotten. It is 0 while none are. */
     readonly floorUs: number,
-    readonly ids: Ids,
+    readonly ids: IdList,
     readonly inner: State,
   ) {}
 }
@@ -202,11 +66,29 @@ interface Forgetting<State> {
   forgettable(state: State, upToUs: number): Uint8Array;
   /** The state without the ids up to `upToUs`. This does not move up the lattice: see core/replica/tombstones.ts. */
   forget(state: State, upToUs: number): State;
+  /**
+   * Whether it is certain that no earlier state has a larger sum of increments up to `upToUs`. Releases up to 0.3.0 add
+   * up the increments of a late state too, and keep the larger sum.
+   */
+  haveSumsOnlyGrown(state: State, upToUs: number): boolean;
 }
 
 /** Whether an encoded state may have ids. It looks at the first byte only: most states have none. */
 export function mayHaveIds(encoded: Uint8Array): boolean {
   return encoded[0] === TAG;
+}
+
+/** The number of ids in a valid encoded state. */
+export function countIds(encoded: Uint8Array): number {
+  return mayHaveIds(encoded) ? new Reader(encoded.subarray(BEFORE_IDS_BYTES)).varint() : 0;
+}
+
+/**
+ * The limits for a change while all owners of its key are up. They will soon forget the surplus of ids, but only those
+ * whose time every clock has passed. Until then a busy key may get many more than a low `keptIdsMax`.
+ */
+export function withSpareIds({ siblingsMax, elementBytesMax, stateBytesMax, keptIdsMax }: GrowthLimits): GrowthLimits {
+  return { siblingsMax, elementBytesMax, stateBytesMax, keptIdsMax: keptIdsMax + SPARE_IDS };
 }
 
 export interface LatticeWithIds<State> extends Lattice<State>, Forgetting<State> {
@@ -232,7 +114,7 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     view: (state, nowMs) => inner.view(innerOf(state), nowMs),
     isAbsent: (state, nowMs) => (inner.isAbsent ?? inner.isDead)(innerOf(state), nowMs),
     // A retry of a delete must still find its id.
-    isDead: (state, nowMs) => idsOf(state).length === 0 && inner.isDead(innerOf(state), nowMs),
+    isDead: (state, nowMs) => idsOf(state).count === 0 && inner.isDead(innerOf(state), nowMs),
     ...(inner.deadFromMs && { deadFromMs: (state) => inner.deadFromMs?.(innerOf(state)) ?? 0 }),
     oldestIdUs: (state) => oldestIdUs(idsOf(state)),
     lastStamp: (state) => inner.lastStamp(innerOf(state)),
@@ -241,6 +123,7 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     forgettableUs: (state, beforeUs, idsKept) => forgettableUs(idsOf(state), beforeUs, idsKept),
     forgettable: (state, upToUs) => forgettable(inner, state, upToUs),
     forget: (state, upToUs) => withFloor(inner, state, upToUs),
+    haveSumsOnlyGrown: (state, upToUs) => haveSumsOnlyGrown(inner, state, upToUs),
     ...(inner.removeObserved === undefined
       ? {}
       : { removeObserved: (state, change) => removeObserved(inner, state, change) }),
@@ -270,19 +153,30 @@ function merge<State>(inner: Lattice<State>, a: WithIds<State>, b: WithIds<State
   if (a === b || b === inner.bottom) return a;
   if (a === inner.bottom) return b;
   const floorUs = Math.max(floorOf(a), floorOf(b));
-  const ours = withFloor(inner, a, floorUs);
-  const theirs = withFloor(inner, b, floorUs);
-  const { ids, inOurs, inTheirs } = joinIds(ours.ids, theirs.ids);
+  const ours = withFloorOf(inner, a, b);
+  const theirs = withFloorOf(inner, b, a);
+  const { ids, inOurs, inTheirs } = ours.ids.join(theirs.ids);
   const state = inner.merge(renamed(inner, ours.inner, inOurs), renamed(inner, theirs.inner, inTheirs));
   const isOurs = ours === a && ids === ours.ids && state === ours.inner;
-  return isOurs ? a : new Identified(floorUs, ids, state);
+  const isTheirs = theirs === b && ids === theirs.ids && state === theirs.inner;
+  return isOurs ? a : isTheirs ? b : new Identified(floorUs, ids, state);
+}
+
+/** Makes `state` ready for a merge with `other`, which may have forgotten more. */
+function withFloorOf<State>(inner: Lattice<State>, state: WithIds<State>, other: WithIds<State>): Identified<State> {
+  const floorUs = floorOf(other);
+  const before = innerOf(state);
+  if (floorOf(state) >= floorUs) return state instanceof Identified ? state : new Identified(0, IdList.EMPTY, before);
+  const forgotten = { upToUs: floorUs, repeats: idsOf(state).repeatedStamps() };
+  const after = inner.withSumsOf?.(before, innerOf(other), forgotten) ?? before;
+  return new Identified(floorUs, idsOf(state).after(floorUs), after);
 }
 
 /** The state after ids up to `floorUs` are forgotten; `state` ITSELF when they are already. */
 function withFloor<State>(inner: Lattice<State>, state: WithIds<State>, floorUs: number): Identified<State> {
   if (state instanceof Identified && state.floorUs >= floorUs) return state;
   const before = innerOf(state);
-  return new Identified(floorUs, idsAfter(idsOf(state), floorUs), inner.fold?.(before, floorUs) ?? before);
+  return new Identified(floorUs, idsOf(state).after(floorUs), inner.fold?.(before, floorUs) ?? before);
 }
 
 function renamed<State>(inner: Lattice<State>, state: State, renamings: readonly Renaming[]): State {
@@ -307,23 +201,23 @@ function refusal<State>(
   return inner.refusal(innerOf(state), innerChange(state, change), limits);
 }
 
-function refusalOfId(ids: Ids, { id }: Change, limits: GrowthLimits): OpRefusal | undefined {
-  const known = id === undefined ? undefined : findId(ids, id);
+function refusalOfId(ids: IdList, { id }: Change, limits: GrowthLimits): OpRefusal | undefined {
+  const known = id === undefined ? undefined : ids.find(id);
   if (known === "other-body") {
     return {
       kind: "id-reused",
       detail: "this Idempotency-Key was used for another operation on this key: use a new one",
     };
   }
-  if (id !== undefined && known === undefined && ids.length >= 2 * limits.keptIdsMax) {
-    const detail = `the key has ${ids.length} changes with an Idempotency-Key, twice the limit (keptIdsMax); try again after some have expired`;
+  if (id !== undefined && known === undefined && ids.count >= 2 * limits.keptIdsMax) {
+    const detail = `the key has ${ids.count} changes with an Idempotency-Key, at least twice the limit (keptIdsMax); try again when all its replicas are up and all nodes are upgraded, so that the oldest can be forgotten`;
     return { kind: "too-many-ids", detail };
   }
   return undefined;
 }
 
-function isKnown(ids: Ids, { id }: UnstampedChange): boolean {
-  return id !== undefined && findId(ids, id) !== undefined;
+function isKnown(ids: IdList, { id }: UnstampedChange): boolean {
+  return id !== undefined && ids.find(id) !== undefined;
 }
 
 function mutate<State>(inner: Lattice<State>, state: WithIds<State>, change: Change): WithIds<State> {
@@ -331,8 +225,10 @@ function mutate<State>(inner: Lattice<State>, state: WithIds<State>, change: Cha
   const ids = idsOf(state);
   if (isKnown(ids, change)) return state;
   const after = inner.mutate(innerOf(state), innerChange(state, change));
-  if (id === undefined && !(state instanceof Identified)) return after;
-  return new Identified(floorOf(state), id === undefined ? ids : withId(ids, id, stamp), after);
+  // A register's write with a stamp of its own may be as old as forgotten ids. Its repeat has that stamp too, and changes nothing.
+  const isRemembered = id !== undefined && stamp.timeUs > floorOf(state);
+  if (!isRemembered && !(state instanceof Identified)) return after;
+  return new Identified(floorOf(state), isRemembered ? ids.with(id, stamp) : ids, after);
 }
 
 /** The change as the inner lattice gets it. */
@@ -342,14 +238,14 @@ function innerChange<State>(state: WithIds<State>, change: Change): Change {
 }
 
 /** The change with a context that also covers the first stamps, which count. */
-function withWholeContext(ids: Ids, change: Change): Change {
+function withWholeContext(ids: IdList, change: Change): Change {
   const context = withFirstStamps(ids, change.context);
   return context === change.context ? change : { ...change, context };
 }
 
 /** The change under its first stamp, if it was applied before. */
 function withFirstStamp<State>(after: WithIds<State>, change: Change): Change {
-  const first = change.id === undefined ? undefined : findId(idsOf(after), change.id);
+  const first = change.id === undefined ? undefined : idsOf(after).find(change.id);
   return first === undefined || first === "other-body" ? change : { ...change, stamp: first };
 }
 
@@ -364,8 +260,8 @@ function decode<State>(inner: Lattice<State>, bytes: Uint8Array): WithIds<State>
 }
 
 function bytesOf({ floorUs, ids, inner }: Identified<Uint8Array>): Uint8Array {
-  const writer = new Writer(16 + 40 * ids.length + inner.length).u8(TAG).u53(floorUs);
-  writeIds(writer, ids);
+  const writer = new Writer(HEAD_BYTES + ids.byteLength + inner.length).u8(TAG).u53(floorUs);
+  ids.write(writer);
   return writer.raw(inner).finish();
 }
 
@@ -375,9 +271,9 @@ function open(bytes: Uint8Array): WithIds<Uint8Array> {
   const reader = new Reader(bytes);
   reader.u8();
   const floorUs = reader.u53();
-  const ids = readIds(reader);
-  if (floorUs === 0 && ids.length === 0) throw new MalformedBytes("a state for ids that has none");
-  if (idsAfter(ids, floorUs) !== ids) throw new MalformedBytes("an id that is forgotten");
+  const ids = IdList.read(reader);
+  if (floorUs === 0 && ids.count === 0) throw new MalformedBytes("a state for ids that has none");
+  if (ids.earliestUs <= floorUs) throw new MalformedBytes("an id that is forgotten");
   return new Identified(floorUs, ids, reader.rest());
 }
 
@@ -385,21 +281,39 @@ function open(bytes: Uint8Array): WithIds<Uint8Array> {
  * Implements `Forgetting.forgettableUs`. The result is the time of an id, and not `beforeUs`, which may come from a
  * clock that is ahead. So all later changes have higher stamps.
  */
-function forgettableUs(ids: Ids, beforeUs: number, idsKept: number): number {
-  const upToUs = Math.max(timeOfAllBut(ids, idsKept), beforeUs);
-  return ids.reduce((latestUs, { dots: [{ timeUs }] }) => (timeUs > upToUs ? latestUs : Math.max(latestUs, timeUs)), 0);
+function forgettableUs(ids: IdList, beforeUs: number, idsKept: number): number {
+  if (ids.count <= idsKept && ids.earliestUs > beforeUs) return 0;
+  const stamps = ids.firstStamps();
+  const upToUs = Math.max(timeOfAllBut(stamps, idsKept), beforeUs);
+  return stamps.reduce((latestUs, { timeUs }) => (timeUs > upToUs ? latestUs : Math.max(latestUs, timeUs)), 0);
 }
 
-function oldestIdUs(ids: Ids): number | undefined {
-  return ids.length === 0 ? undefined : timeOfAllBut(ids, ids.length - 1);
+/** The latest time that is before the last `count` stamps, or 0 if there are no more than `count`. */
+function timeOfAllBut(stamps: readonly Stamp[], count: number): number {
+  if (stamps.length <= count) return 0;
+  const timesUs = new Float64Array(stamps.map(({ timeUs }) => timeUs)).sort();
+  const lastUs = timesUs[stamps.length - count - 1] as number;
+  if (lastUs !== timesUs[stamps.length - count]) return lastUs;
+  // Clients may give one stamp to any number of writes, which could then never be forgotten.
+  return stamps.some(({ timeUs, actor }) => timeUs === lastUs && actor !== CLIENT) ? lastUs - 1 : lastUs;
+}
+
+function haveSumsOnlyGrown<State>(inner: Lattice<State>, state: WithIds<State>, upToUs: number): boolean {
+  // A counter from which nothing was removed has an increment for each id, and one sum for the forgotten ones.
+  const count = idsOf(state).upTo(upToUs).count + (floorOf(state) > 0 ? 1 : 0);
+  const counters = inner.amountsUpTo?.(innerOf(state), upToUs) ?? [];
+  return counters.every(
+    (amounts) => amounts.length === 0 || (amounts.length === count && amounts.every((by) => by >= 0n)),
+  );
+}
+
+function oldestIdUs(ids: IdList): number | undefined {
+  return ids.count === 0 ? undefined : ids.earliestUs;
 }
 
 function forgettable<State>(inner: Lattice<State>, state: WithIds<State>, upToUs: number): Uint8Array {
   const writer = new Writer().u53(upToUs);
-  writeIds(
-    writer,
-    idsOf(state).filter(({ dots }) => dots[0].timeUs <= upToUs),
-  );
+  idsOf(state).upTo(upToUs).write(writer);
   return writer.raw(inner.pendingUpTo?.(innerOf(state), upToUs) ?? NO_BYTES).finish();
 }
 
@@ -407,8 +321,8 @@ function innerOf<State>(state: WithIds<State>): State {
   return state instanceof Identified ? state.inner : state;
 }
 
-function idsOf<State>(state: WithIds<State>): Ids {
-  return state instanceof Identified ? state.ids : NO_IDS;
+function idsOf<State>(state: WithIds<State>): IdList {
+  return state instanceof Identified ? state.ids : IdList.EMPTY;
 }
 
 function floorOf<State>(state: WithIds<State>): number {

@@ -148,6 +148,10 @@ export interface Lattice<State> {
   pendingUpTo?(state: State, upToUs: number): Uint8Array;
   /** Returns `state` with its pending increments up to `upToUs` added up, under the last of their stamps. */
   fold?(state: State, upToUs: number): State;
+  /** Returns `state` with the amounts that `folded` has under the stamps of forgotten changes. Goes with `fold`. */
+  withSumsOf?(state: State, folded: State, forgotten: Forgotten): State;
+  /** For each counter in `state`, the amounts of its pending increments up to `upToUs`. Goes with `fold`. */
+  amountsUpTo?(state: State, upToUs: number): bigint[][];
   /**
    * The view for a reader that looks at parts of the value only. It may have `collection` in place of `contents`, which
    * saves writing out all entries.
@@ -161,6 +165,13 @@ export interface Lattice<State> {
   supersedes?(present: State, incoming: State): boolean;
   /** The answers to a change of `state`, for lattices in which the state after the change does not tell them. */
   answersTo?(state: State, change: Change): ChangeAnswers;
+}
+
+/** The changes that a state has yet to forget. */
+export interface Forgotten {
+  readonly upToUs: number;
+  /** The stamps of each change that several owners have applied, ascending. The state has it under the first one. */
+  readonly repeats: readonly (readonly [Stamp, ...Stamp[]])[];
 }
 
 export interface ChangeAnswers {

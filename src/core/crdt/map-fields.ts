@@ -14,6 +14,7 @@
 import { MalformedBytes, type Reader, utf8, type Writer } from "../../util/bytes.js";
 import { type Context, EMPTY_CONTEXT, joinContexts } from "./causal-context.js";
 import {
+  amountsUpTo,
   areReset,
   BASE,
   contextOfShards,
@@ -32,10 +33,12 @@ import {
   type Shards,
   sumPending,
   valueOfShards,
+  withSums,
   writeShards,
 } from "./counter.js";
 import {
   type Entry,
+  entryAt,
   type JoinContexts,
   joinEntries,
   joinItems,
@@ -54,6 +57,7 @@ import {
   writeEachEntry,
   writeItems,
 } from "./encoding.js";
+import type { Forgotten } from "./lattice.js";
 import type { EditMap, Op } from "./operation.js";
 import { HAS_COUNTER, HAS_PENDING, HAS_VALUE } from "./packed-causal.js";
 import {
@@ -154,13 +158,13 @@ const pendingIncrements: Kind<Pending> = {
     for (const addition of store) stamps.note(addition);
   },
   write(writer, stamps, store) {
-    writeItems(writer, stamps, store, ({ by }) => writer.u64(BigInt.asUintN(64, by)));
+    writeItems(writer, stamps, store, ({ by }) => writer.u64(by));
   },
   read: (reader, stamps, place) =>
     readItems(reader, stamps, place, (dot) => ({
       timeUs: dot.timeUs,
       actor: dot.actor,
-      by: BigInt.asIntN(64, reader.u64()),
+      by: reader.i64(),
     })),
 };
 
@@ -340,6 +344,24 @@ export function foldFields(fields: Fields, upToUs: number): Fields {
         ? foldFields(store as Fields, upToUs)
         : store,
   );
+}
+
+/** The fields with the sums that the same fields of `folded` have (`withSums`). */
+export function fieldsWithSums(fields: Fields, folded: Fields, forgotten: Forgotten): Fields {
+  return mapped(fields, (kind, store, name) => {
+    if (kind !== PENDING && kind !== MAP) return store;
+    const theirs = entryAt(folded, kind + name)?.store ?? [];
+    if (kind === MAP) return fieldsWithSums(store as Fields, theirs as Fields, forgotten);
+    return withSums(store as Pending, theirs as Pending, forgotten);
+  });
+}
+
+/** Implements `Lattice.amountsUpTo`, for counters at any depth. */
+export function amountsInFields(fields: Fields, upToUs: number): bigint[][] {
+  return fields.flatMap(({ name, store }) => {
+    if (name.startsWith(PENDING)) return [amountsUpTo(store as Pending, upToUs)];
+    return name.startsWith(MAP) ? amountsInFields(store as Fields, upToUs) : [];
+  });
 }
 
 /** Replaces each field's store. Returns `fields` ITSELF when no store changes. */

@@ -37,10 +37,12 @@ import { causalEncoding, entryNameOf } from "./encoding.js";
 import { type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
 import {
   type Assigned,
+  amountsInFields,
   COUNTER,
   type Field,
   type FieldStore,
   type Fields,
+  fieldsWithSums,
   foldFields,
   isResetOf,
   jsonOfShown,
@@ -345,6 +347,8 @@ export const map: Lattice<FieldMap> = {
   seenIn,
   pendingUpTo,
   fold,
+  withSumsOf: (state, folded, forgotten) => ({ ...state, store: fieldsWithSums(state.store, folded.store, forgotten) }),
+  amountsUpTo: ({ store }, upToUs) => amountsInFields(store, upToUs),
 };
 
 type PackedMap = PackedState<FieldMap, Field>;

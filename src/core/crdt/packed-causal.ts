@@ -2,7 +2,7 @@
  * Partial decoding (partial-decoding.ts) for the types whose state is a list of entries beside a causal context: the
  * set and the map.
  */
-import { NO_BYTES, type Reader, type Writer } from "../../util/bytes.js";
+import type { Reader, Writer } from "../../util/bytes.js";
 import { type Context, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts } from "./causal-context.js";
 import {
   type Causal,
@@ -125,13 +125,12 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
         const after = lattice.removeObserved?.(part, change);
         return after === part ? packed : after && assemble(after, rest);
       },
-      fold(packed, upToUs) {
+      changePending(packed, change) {
         const { part, rest } = split(packed, entriesWithPending, EMPTY_CONTEXT);
-        const after = lattice.fold?.(part, upToUs) ?? part;
+        const after = change(part);
         return after === part ? packed : assemble(after, rest);
       },
-      pendingUpTo: (packed, upToUs) =>
-        lattice.pendingUpTo?.(split(packed, entriesWithPending, EMPTY_CONTEXT).part, upToUs) ?? NO_BYTES,
+      pendingPart: (packed) => split(packed, entriesWithPending, EMPTY_CONTEXT).part,
       seenBy(after, change) {
         const { head } = after;
         const seen = joinContexts(head.context, change.context);

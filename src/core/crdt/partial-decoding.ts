@@ -35,8 +35,10 @@ export interface PackedOperations<State extends WithContext, Entry extends Named
   viewInParts(state: MaybePacked<State, Entry>, nowMs: number): OrWhole<View>;
   removeObserved?(state: PackedState<State, Entry>, change: UnstampedChange): MaybePacked<State, Entry> | undefined;
   answersTo?(state: PackedState<State, Entry>, change: Change): OrWhole<ChangeAnswers>;
-  fold?(state: PackedState<State, Entry>, upToUs: number): MaybePacked<State, Entry>;
-  pendingUpTo?(state: PackedState<State, Entry>, upToUs: number): Uint8Array;
+  /** A part of the state that has all its pending increments (counter.ts). */
+  pendingPart?(state: PackedState<State, Entry>): State;
+  /** Changes that part, and leaves the rest as it is. */
+  changePending?(state: PackedState<State, Entry>, change: (part: State) => State): MaybePacked<State, Entry>;
 }
 
 /** The lattice `inner`, in which states with more than `bytesMin` bytes of entries stay packed. */
@@ -86,12 +88,33 @@ export function withPartialDecoding<State extends WithContext, Entry extends Nam
       return packed !== undefined && bytes.length - packed.start > bytesMin ? packed.check() : inner.decode(bytes);
     },
     ...optionalMethods(inner, operations, states),
+    ...pendingMethods(inner, operations, states),
   };
 }
 
-/** Those optional methods of `Lattice` that `inner` has. */
+/** The methods for pending increments, if `inner` has them. */
+function pendingMethods<State extends WithContext, Entry extends Named>(
+  { pendingUpTo, amountsUpTo, fold, withSumsOf }: Lattice<State>,
+  { pendingPart, changePending }: PackedOperations<State, Entry>,
+  states: States<State, Entry>,
+): Partial<Lattice<MaybePacked<State, Entry>>> {
+  const partOf = (state: MaybePacked<State, Entry>) =>
+    state instanceof PackedState && pendingPart ? pendingPart(state) : states.wholeOf(state);
+  const changed = (state: MaybePacked<State, Entry>, change: (part: State) => State) =>
+    state instanceof PackedState && changePending ? changePending(state, change) : states.changeWhole(state, change);
+  return {
+    ...(pendingUpTo && { pendingUpTo: (state, upToUs) => pendingUpTo(partOf(state), upToUs) }),
+    ...(amountsUpTo && { amountsUpTo: (state, upToUs) => amountsUpTo(partOf(state), upToUs) }),
+    ...(fold && { fold: (state, upToUs) => changed(state, (part) => fold(part, upToUs)) }),
+    ...(withSumsOf && {
+      withSumsOf: (state, folded, forgotten) => changed(state, (part) => withSumsOf(part, partOf(folded), forgotten)),
+    }),
+  };
+}
+
+/** Those other optional methods of `Lattice` that `inner` has. */
 function optionalMethods<State extends WithContext, Entry extends Named>(
-  { removeObserved, answersTo, supersedes, isBlind, rename, seenIn, pendingUpTo, fold }: Lattice<State>,
+  { removeObserved, answersTo, supersedes, isBlind, rename, seenIn }: Lattice<State>,
   operations: PackedOperations<State, Entry>,
   states: States<State, Entry>,
 ): Partial<Lattice<MaybePacked<State, Entry>>> {
@@ -102,18 +125,6 @@ function optionalMethods<State extends WithContext, Entry extends Named>(
     }),
     ...(seenIn && { seenIn: (state) => seenIn(states.sampleOf(state)) }),
     ...(rename && { rename: (state, renaming) => states.changeWhole(state, (whole) => rename(whole, renaming)) }),
-    ...(fold && {
-      fold(state, upToUs) {
-        if (state instanceof PackedState && operations.fold) return operations.fold(state, upToUs);
-        return states.changeWhole(state, (whole) => fold(whole, upToUs));
-      },
-    }),
-    ...(pendingUpTo && {
-      pendingUpTo(state, upToUs) {
-        if (state instanceof PackedState && operations.pendingUpTo) return operations.pendingUpTo(state, upToUs);
-        return pendingUpTo(states.wholeOf(state), upToUs);
-      },
-    }),
     ...(removeObserved && {
       removeObserved(state, change) {
         if (state instanceof PackedState && operations.removeObserved) return operations.removeObserved(state, change);

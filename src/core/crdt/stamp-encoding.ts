@@ -31,6 +31,12 @@ export function joinTables(ours: StampTable, theirs: StampTable): StampTable {
   return { actors, earliestUs: Math.min(ours.earliestUs, theirs.earliestUs) };
 }
 
+export function writeStampTable(writer: Writer, { actors, earliestUs }: StampTable): void {
+  writer.varint(actors.length);
+  for (const actor of actors) writer.u64(actor);
+  writer.u53(earliestUs);
+}
+
 /** Writes stamps. First `note` every stamp, then write the table, then the stamps. */
 export class StampPacker {
   private readonly numbers = new Map<Actor, number>();
@@ -62,13 +68,9 @@ export class StampPacker {
   }
 
   writeTable(writer: Writer): void {
-    const { actors } = this.table();
-    writer.varint(actors.length);
-    actors.forEach((actor, number) => {
-      writer.u64(actor);
-      this.numbers.set(actor, number);
-    });
-    writer.u53(this.earliestUs);
+    const table = this.table();
+    for (const [number, actor] of table.actors.entries()) this.numbers.set(actor, number);
+    writeStampTable(writer, table);
   }
 
   write(writer: Writer, { timeUs, actor }: Stamp): void {
@@ -89,6 +91,11 @@ export class StampUnpacker implements StampTable {
   readonly earliestUs: number;
   private readonly isUsed: boolean[];
   private isEarliestUsed = false;
+  /** The number of the last stamp's actor. */
+  private number = 0;
+  private covering: Context | undefined;
+  /** For each actor, the time up to which the vector of `covering` covers it. */
+  private coveredUs: readonly number[] = [];
 
   constructor(private readonly reader: Reader) {
     const count = reader.varint();
@@ -104,15 +111,34 @@ export class StampUnpacker implements StampTable {
   }
 
   read(): Stamp {
+    return { timeUs: this.readTime(), actor: this.lastActor };
+  }
+
+  get lastActor(): Actor {
+    return this.actors[this.number] as Actor;
+  }
+
+  /** Reads a stamp without making an object of it. Its actor is `lastActor`. */
+  readTime(): number {
     const number = this.reader.varint();
-    const actor = this.actors[number];
-    if (actor === undefined) throw new MalformedBytes("an actor that is not in the table");
+    if (number >= this.actors.length) throw new MalformedBytes("an actor that is not in the table");
+    this.number = number;
     this.isUsed[number] = true;
     const distanceUs = this.reader.varint();
     if (distanceUs === 0) this.isEarliestUsed = true;
     const timeUs = this.earliestUs + distanceUs;
-    if (!Number.isSafeInteger(timeUs)) throw new MalformedBytes("a time beyond 2^53");
-    return { timeUs, actor };
+    if (timeUs > Number.MAX_SAFE_INTEGER) throw new MalformedBytes("a time beyond 2^53");
+    return timeUs;
+  }
+
+  /** Whether `context` covers the stamp that was read last. For many stamps this is quicker than `covers`. */
+  isCovered(last: Stamp, context: Context): boolean {
+    if (context !== this.covering) {
+      const times = new Map(context.vector.map(({ actor, timeUs }) => [actor, timeUs]));
+      this.coveredUs = this.actors.map((actor) => times.get(actor) ?? -1);
+      this.covering = context;
+    }
+    return last.timeUs <= (this.coveredUs[this.number] as number) || covers(context, last);
   }
 
   readContext(): Context {

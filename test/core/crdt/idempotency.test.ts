@@ -440,7 +440,7 @@ test("a merge does not search the state for changes that only one owner has appl
     );
   const here = made(1n);
   const there = made(2n);
-  assert.equal(watched.forgettableUs(watched.merge(here, there), 0, 39), 1);
+  assert.equal(watched.forgettableUs(watched.merge(here, there), 0, 38), 1);
   assert.equal(renamings, 0);
   watched.merge(here, watched.mutate(there, changeOf(edit, at(30, 2n), "1 3")));
   assert.equal(renamings, 2);
@@ -459,6 +459,18 @@ test("a deleted key is not dead while it has ids", () => {
   assert.ok(!carts.isDead(deleted, 0));
   assert.equal(carts.forgettableUs(deleted, 1, 10), 1);
   assert.ok(carts.isDead(carts.forget(deleted, 1), 0));
+});
+
+test("an id among the latest is kept although an older one has the same time", () => {
+  const made = [1n, 2n].map((actor) => counters.mutate(counters.bottom, changeOf(add(1), at(5, actor), `${actor}`)));
+  assert.equal(counters.forgettableUs(made.reduce(counters.merge), 0, 1), 0);
+});
+
+test("a write whose own stamp is as old as forgotten ids leaves a valid state", () => {
+  const lattice = withIds(register);
+  const forgotten = lattice.forget(lattice.mutate(lattice.bottom, changeOf(put("new"), at(9), "a")), 9);
+  const after = lattice.mutate(forgotten, changeOf(put("old"), at(3), "b"));
+  assert.deepEqual(lattice.encode(after), lattice.encode(forgotten));
 });
 
 test("ids are forgotten when they are old, or when there are too many", () => {
