@@ -168,9 +168,9 @@ export class Tombstones {
   /** The latest record of a row, if it has exactly the state to collect and this replica may vote on it. */
   private matchingRecord(toCollect: Collectable): Uint8Array | undefined {
     const { row, digest, upToUs } = toCollect;
+    if (upToUs > 0) return this.recordWithIds(toCollect);
     if (!isAtRest(this.parts.owners.topology)) return undefined;
     if (!this.isReadyFor(row) || this.parts.entryAges.isClockOff) return undefined;
-    if (upToUs > 0) return this.recordWithIds(toCollect);
     const isSame = (record: Uint8Array) => equalBytes(digestOfRecord(record), digest) && this.isDead(row, record);
     return this.soleRecord(row, (record) => isSame(record) && this.isPast(row, record) && this.isPurged(row, record));
   }
@@ -190,11 +190,13 @@ export class Tombstones {
 
   /**
    * The latest record of a row, if it has exactly the idempotency keys to collect. Only these must match and be
-   * durable: a row in use always has commits pending.
+   * durable: a row in use always has commits pending. The replica need not be ready, nor the layout at rest, because
+   * the state keeps a floor against older ones: see core/repair/surplus-ids.ts.
    */
   private recordWithIds({ row, digest, upToUs }: Collectable): Uint8Array | undefined {
-    const { world, latticeOf } = this.parts;
-    if (upToUs > this.parts.entryAges.passedMs * 1000) return undefined;
+    const { world, latticeOf, owners, entryAges } = this.parts;
+    if (!isRow(row) || !ownsAt(owners, row) || entryAges.isClockOff) return undefined;
+    if (upToUs > entryAges.passedMs * 1000) return undefined;
     const lattice = latticeOf(bucketOfRow(row));
     const matches = (record: Uint8Array | undefined) =>
       record !== undefined &&
@@ -243,7 +245,7 @@ function judgeUnchecked<T>(lattice: AnyLattice, record: Uint8Array, judge: (stat
   }
 }
 
-function digestOfIds(lattice: AnyLattice, row: Uint8Array, state: unknown, upToUs: number): Uint8Array {
+export function digestOfIds(lattice: AnyLattice, row: Uint8Array, state: unknown, upToUs: number): Uint8Array {
   const ids = lattice.forgettable(state, upToUs);
   return hash128(IDS_SEED, new Writer(4 + row.length + ids.length).long(row).raw(ids).finish());
 }
