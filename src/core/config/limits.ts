@@ -70,7 +70,7 @@ const EDGE_LIMITS = {
     10_000,
     5,
     50_000,
-    "how many idempotency keys one key remembers, at 30 to 41 bytes each; up to twice as many for a while",
+    "how many idempotency keys one key remembers, at about 30 to 44 bytes each; more for a while",
   ),
   clearedRangesMax: limit(
     64,

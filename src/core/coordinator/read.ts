@@ -8,8 +8,10 @@
  */
 
 import { assert } from "../../util/assert.js";
+import { DEFAULT_HEDGE } from "../config/cluster.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
+import { bucketOfRow, keyOfRow, sortOfRow } from "../replica/rows.js";
 import type { Entry, ReadReply, Refused, RowAnswer } from "../rpc/messages.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./coordinator.js";
 import {
@@ -72,6 +74,13 @@ export function readState(
   const found = ownAnswer !== undefined && needsOnlySelf ? readHere(parts, request, row, ownAnswer) : undefined;
   if (found === undefined) new ReadPath(parts, request, row, plan, done).begin();
   else done(found);
+}
+
+/** Reads a row from all its owners, only to repair those that are behind. */
+export function repairByRead(parts: CoordinatorParts, row: Uint8Array, onDone: () => void): void {
+  const address = { bucket: bucketOfRow(row), key: keyOfRow(row), sort: sortOfRow(row) };
+  const deadlineMs = parts.limits.requestDeadlineMs;
+  readState(parts, { ...address, level: "ALL", deadlineMs, hedge: DEFAULT_HEDGE, readRepair: true }, onDone);
 }
 
 /** Reads from this node's own replica alone. Such a read has nothing to wait for, to hedge, to tally or to repair. */

@@ -16,6 +16,7 @@
 
 import { assert } from "../../util/assert.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../crdt/causal-context.js";
+import { withSpareIds } from "../crdt/idempotency.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import type { Entry, MergeReply, MergeResult, Refused, Updated } from "../rpc/messages.js";
@@ -404,7 +405,8 @@ class WritePath {
     const stamp = ownStampOf(request);
     assert(stamp !== undefined, "only a change with its own stamp is made here");
     const change = { ...request, stamp };
-    const refusal = lattice.refusal(state, change, parts.limits);
+    const areAllUp = this.place.owners.every(({ alive }) => alive);
+    const refusal = lattice.refusal(state, change, areAllUp ? withSpareIds(parts.limits) : parts.limits);
     if (refusal !== undefined) this.fail(refusal.kind, refusal.detail);
     else this.send(lattice.mutate(state, change), stamp, createdAtUs);
   }

@@ -17,17 +17,20 @@ import { equalBytes, MalformedBytes } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import type { Limits } from "../config/limits.js";
 import { highestTimeUs } from "../crdt/causal-context.js";
+import { withSpareIds } from "../crdt/idempotency.js";
+import type { GrowthLimits } from "../crdt/lattice.js";
 import { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Stamp } from "../crdt/stamp.js";
-import type { StorageError, World } from "../ports.js";
+import type { NodeId, StorageError, World } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
 import { type NotUpdated, type RowChange, TRY_AGAIN_LATER, type UpdateResult } from "../rpc/messages.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import { LargeKeyWarnings, WARNED_SHARE } from "./large-keys.js";
+import type { Owners } from "./readiness.js";
 import type { Replica, StoredRow } from "./replica.js";
-import { bucketOfRow, keyOfRow } from "./rows.js";
+import { bucketOfRow, keyOfRow, partitionOfRow, placementOfRow } from "./rows.js";
 
 export interface UpdateApplierParts {
   readonly world: Pick<World, "meter" | "log" | "clock">;
@@ -35,6 +38,8 @@ export interface UpdateApplierParts {
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
+  readonly owners: Owners;
+  readonly isAlive: (node: NodeId) => boolean;
   readonly hybridClock: HybridClock;
   readonly entryAges: EntryAges;
   readonly replica: Pick<Replica, "isOwnAndReady" | "hasRoomFor" | "latestRow" | "commit">;
@@ -134,14 +139,14 @@ class RowUpdate {
 
   private change(stamp: Stamp): void {
     const { lattice, request } = this;
-    const { replica, limits, entryAges } = this.parts;
+    const { replica, entryAges } = this.parts;
     // The stamp may have had to wait: this incarnation may have ended, and the row may have changed.
     if (!replica.isOwnAndReady(request.row)) return this.end("rebuilding");
     const base = this.readBase();
     if (typeof base === "string") return this.end(base);
     if (stamp.timeUs <= base.lastUs) return this.stamp();
     const change = { op: request.op, stamp, context: request.context, id: request.id, expiredMs: entryAges.passedMs };
-    const changed = lattice.accepts(request.op.kind) ? base.state.change(change, limits) : MISMATCH;
+    const changed = lattice.accepts(request.op.kind) ? base.state.change(change, this.growthLimits()) : MISMATCH;
     if ("kind" in changed) return this.onResult({ status: "refused", ...changed });
     const { after, seen } = changed;
     // Not bottom: it contains the stamp of this update.
@@ -154,6 +159,14 @@ class RowUpdate {
       if (answered === undefined) this.onResult({ status: "updated", isReady, state, createdAtUs, seen });
       else this.onResult({ status: "answered", isReady, state, createdAtUs, seen, answers: answered.answers });
     });
+  }
+
+  private growthLimits(): GrowthLimits {
+    const { limits, owners, isAlive } = this.parts;
+    const { row, id } = this.request;
+    if (id === undefined) return limits;
+    const areAllUp = owners.ownersOf(placementOfRow(row), partitionOfRow(row, owners.partitions)).every(isAlive);
+    return areAllUp ? withSpareIds(limits) : limits;
   }
 
   private checkSize(after: StateInBytes<unknown>, encodedBytes: number): void {

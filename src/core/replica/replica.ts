@@ -85,6 +85,8 @@ export interface ReplicaListener {
   onReplaced(row: Uint8Array, lost: Stamp, kept: Stamp): void;
   /** Called for each row that is read or committed without error, so that no repair replaces it by an older state. */
   onSound(row: Uint8Array): void;
+  /** Called for each state that is read or committed; see core/repair/surplus-ids.ts. */
+  onState(row: Uint8Array, state: Uint8Array): void;
 }
 
 export class Replica {
@@ -197,6 +199,7 @@ export class Replica {
       return onCommitted({ kind: "full", detail: "the rest of the disk is kept for deletes" });
     }
     this.beforeCommit(row, state);
+    this.listener.onState(row, state);
     this.pendingBytes += record.length;
     this.parts.merkle.commit(row, before, record, (error) => {
       this.pendingBytes -= record.length;
@@ -261,6 +264,7 @@ export class Replica {
       const record = this.parts.world.storage.durable(row);
       const stored = record === undefined ? undefined : stateOfRecord(row, record);
       this.listener.onSound(row);
+      if (stored !== undefined) this.listener.onState(row, stored);
       const state = this.underMark(row, stored, "durable");
       if (state === "damaged") return { status: state, isReady, state: undefined };
       const isCovered = stored !== undefined && state !== stored;
