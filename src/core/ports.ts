@@ -74,6 +74,7 @@ export const ABILITIES = [
   "disk-news", // the field `disk` of a sync
   "feed", // feeds of changes, and the command `alter` of the cluster log
   "fetch", // the message `sync-fetch`
+  "folded-sums", // merges in which the sums of the state that has forgotten more ids count (core/crdt/idempotency.ts)
   "indexes", // secondary indexes
   "log", // core/rpc/log-messages.ts
   "pubsub", // core/rpc/pubsub-messages.ts

@@ -16,7 +16,13 @@ interface MemberAbilitiesParts {
 }
 
 /** The abilities that `MemberAbilities.lacking` may be asked about. They are looked at whenever a peer comes up. */
-const WATCHED = ["agreed-expiry", "clear", "strip", "transactions"] as const satisfies readonly Ability[];
+const WATCHED = [
+  "agreed-expiry",
+  "clear",
+  "folded-sums",
+  "strip",
+  "transactions",
+] as const satisfies readonly Ability[];
 
 export class MemberAbilities {
   constructor(private readonly parts: MemberAbilitiesParts) {}

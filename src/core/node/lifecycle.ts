@@ -37,6 +37,7 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     background.repair,
     background.storeRebuild,
     background.rowRepair,
+    background.surplusIds,
     network.lag,
     { start: () => network.peers.tick(), stop: () => network.peers.stop() },
     // The search for stored hints ends by itself.

@@ -23,7 +23,7 @@ import { DeadCells } from "../coordinator/dead-cells.js";
 import { PendingHintBytes } from "../coordinator/hinted-handoff.js";
 import { HotKeys } from "../coordinator/hot-keys.js";
 import { LostUpdates } from "../coordinator/lost-updates.js";
-import { type OwnAnswer, read } from "../coordinator/read.js";
+import { type OwnAnswer, read, repairByRead } from "../coordinator/read.js";
 import { Latencies, withLatencyTracking } from "../coordinator/replica-latency.js";
 import type { Actor } from "../crdt/stamp.js";
 import type { NodeBasics } from "../dynamo-core.js";
@@ -49,6 +49,7 @@ import { RestoredRows } from "../repair/restored-rows.js";
 import { RowRepair } from "../repair/row-repair.js";
 import { Scrub } from "../repair/scrub.js";
 import { StoreRebuild } from "../repair/store-rebuild.js";
+import { SurplusIds } from "../repair/surplus-ids.js";
 import { TokenExchange } from "../repair/token-exchange.js";
 import { Acceptor } from "../replica/acceptor.js";
 import { UpdateApplier } from "../replica/apply-update.js";
@@ -332,6 +333,7 @@ function replicaListenerIn({ all }: NodeBase): ReplicaListener {
   return {
     onDamaged: (row) => all().background.rowRepair.onDamaged(row),
     onSound: (row) => all().background.rowRepair.onSound(row),
+    onState: (row, state) => all().background.surplusIds.consider(row, state),
     onReplaced: (row, lost, kept) => all().coordinators.lostUpdates.onReplaced(row, lost, kept),
   };
 }
@@ -465,6 +467,12 @@ function openRepair(opened: Opened) {
   const moves = new Moves({ ...shared, antiEntropy, hasAgreements: hasAgreedBuckets, missesPromises });
   const hintDelivery = new HintDelivery(shared);
   const flushes = new Flushes(shared);
+  const surplusIds = new SurplusIds({
+    ...shared,
+    others,
+    doAllKeepSums: () => node.memberAbilities.lacking("folded-sums").length === 0,
+    repairRow: (row, onDone): void => repairByRead(all().coordinators.single, row, onDone),
+  });
   return {
     jobs: node.jobs,
     antiEntropy,
@@ -478,6 +486,7 @@ function openRepair(opened: Opened) {
     moves,
     hintDelivery,
     flushes,
+    surplusIds,
   };
 }
 

@@ -302,11 +302,18 @@ const collectable = struct({
   digest,
 });
 
+/** A node that is behind sheds the forgetting of ids no sooner than the writes which add them. */
+const COLLECTS = {
+  ...REPAIRS,
+  work: ({ rows }: { readonly rows: readonly { readonly upToUs: number }[] }) =>
+    rows.length === 1 && rows[0]?.upToUs !== 0 ? "write" : "repair",
+} as const;
+
 const TOMBSTONE_MESSAGES = {
   /** Asks an owner whether it stores exactly these, durably and with no write pending. See core/replica/tombstones.ts. */
-  "tombstone-vote": message({ code: 14, ...REPAIRS, reply: "tombstone-reply" }).of({ rows: list(collectable) }),
-  /** All owners have voted for these rows twice: delete them. */
-  "collect-tombstones": message({ code: 15, ...REPAIRS, reply: "tombstone-reply" }).of({
+  "tombstone-vote": message({ code: 14, ...COLLECTS, reply: "tombstone-reply" }).of({ rows: list(collectable) }),
+  /** All owners have voted for these rows, for tombstones twice: delete them. */
+  "collect-tombstones": message({ code: 15, ...COLLECTS, reply: "tombstone-reply" }).of({
     /** The incarnation that voted. A store with another one refuses. */
     actor: u64,
     rows: list(collectable),
