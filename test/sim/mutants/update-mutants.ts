@@ -10,6 +10,7 @@ const SET = "core/crdt/set.js";
 const SHARDS = "core/crdt/counter.js";
 const EDITS = "core/crdt/map.js";
 const WITH_IDS = "core/crdt/idempotency.js";
+const SURPLUS = "core/repair/surplus-ids.js";
 const APPLIER = "core/replica/apply-update.js";
 const REPLICA = "core/replica/replica.js";
 const COORDINATOR = "core/coordinator/update.js";
@@ -184,5 +185,62 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     needs: ({ steps }) => steps.some(({ deed }) => "change" in deed && deed.change.isNamed),
     killedBy: ["core/crdt/idempotency.test", "an increment that two owners applied counts once"],
     edits: [{ file: WITH_IDS, find: "const { rename, seenIn } = inner;", replace: "return state;" }],
+  },
+  {
+    name: "late-state-adds-up-itself",
+    defect: "a state from before ids were forgotten adds up its own increments, and the larger sum wins",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/crdt/forgetting-model.test", "changes no value of a counter"],
+    edits: [
+      {
+        file: WITH_IDS,
+        find: "inner.withSumsOf?.(before, innerOf(other), forgotten)",
+        replace: "inner.fold?.(before, floorUs)",
+      },
+    ],
+  },
+  {
+    name: "renamed-sum-counts-as-removed",
+    defect: "a sum is dropped when its last increment has moved to an earlier stamp",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/crdt/forgetting-model.test", "change of a counter arrives after it is forgotten"],
+    edits: [{ file: SHARDS, find: " || isRenamed(sum)", replace: "" }],
+  },
+  {
+    name: "falling-sums-count-as-grown",
+    defect: "decrements are added up after one vote beside an earlier release",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/crdt/forgetting-model.test", "one vote on a counter is enough only if"],
+    edits: [{ file: WITH_IDS, find: "by >= 0n", replace: "true" }],
+  },
+  {
+    name: "reset-sums-count-as-grown",
+    defect: "what a delete has left is added up after one vote beside an earlier release",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/crdt/forgetting-model.test", "one vote on a counter is enough only if"],
+    edits: [{ file: WITH_IDS, find: "amounts.length === count", replace: "true" }],
+  },
+  {
+    name: "one-vote-beside-any-release",
+    defect: "ids are forgotten after one vote, whichever releases the members run",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/repair/surplus-ids.test", "beside an earlier release"],
+    edits: [{ file: SURPLUS, find: "doAllKeepSums() ||", replace: "true ||" }],
+  },
+  {
+    name: "surplus-waits-for-repair",
+    defect: "nobody repairs a busy key whose owners disagree on its old ids",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/repair/surplus-ids.test", "only one owner has"],
+    edits: [{ file: SURPLUS, find: "this.parts.repairRow(row, onDone)", replace: "onDone()" }],
+  },
+  {
+    name: "surplus-forgotten-alone",
+    defect: "the leader forgets ids without asking the other owners",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/repair/surplus-ids.test", "while an owner is down"],
+    edits: [
+      { file: SURPLUS, find: "const owners = this.ownersOf(row);", replace: "const owners = [this.parts.ring.self];" },
+    ],
   },
 ];
