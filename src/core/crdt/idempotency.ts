@@ -15,7 +15,7 @@
  *
  * A state that never had ids is the inner state itself, and has the same bytes.
  */
-import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { copyOf, equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Context, contextOfDot, covers, isEmptyContext, joinContexts } from "./causal-context.js";
 import { coversAnyStampOf } from "./dot-store.js";
 import { IdList } from "./id-list.js";
@@ -78,7 +78,7 @@ export function mayHaveIds(encoded: Uint8Array): boolean {
   return encoded[0] === TAG;
 }
 
-/** The number of ids in a valid encoded state. */
+/** The number of ids in an encoded state. Throws MalformedBytes if it has no such number. */
 export function countIds(encoded: Uint8Array): number {
   return mayHaveIds(encoded) ? new Reader(encoded.subarray(BEFORE_IDS_BYTES)).varint() : 0;
 }
@@ -119,7 +119,7 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
     oldestIdUs: (state) => oldestIdUs(idsOf(state)),
     lastStamp: (state) => inner.lastStamp(innerOf(state)),
     encode: (state) => encode(inner, state),
-    decode: (bytes) => decode(inner, bytes),
+    decode: withRecentStates((bytes) => decode(inner, bytes)),
     forgettableUs: (state, beforeUs, idsKept) => forgettableUs(idsOf(state), beforeUs, idsKept),
     forgettable: (state, upToUs) => forgettable(inner, state, upToUs),
     forget: (state, upToUs) => withFloor(inner, state, upToUs),
@@ -257,6 +257,27 @@ function decode<State>(inner: Lattice<State>, bytes: Uint8Array): WithIds<State>
   const opened = open(bytes);
   if (!(opened instanceof Identified)) return inner.decode(opened);
   return new Identified(opened.floorUs, opened.ids, inner.decode(opened.inner));
+}
+
+/** States of these sizes are worth keeping decoded, and a few of them take little memory. */
+const RECENT = { idsMin: 1000, bytesMax: 2 ** 21, statesMax: 4 } as const;
+
+/**
+ * Keeps the last few states with many ids decoded. A node meets each state of a busy key several times: as the result of
+ * one write, and then in the read and in the update of the next. States are never changed in place, so they can be shared.
+ */
+function withRecentStates<State>(decodeAnew: (bytes: Uint8Array) => State): (bytes: Uint8Array) => State {
+  const recent: { readonly bytes: Uint8Array; readonly state: State }[] = [];
+  return (encoded) => {
+    if (countIds(encoded) < RECENT.idsMin || encoded.length > RECENT.bytesMax) return decodeAnew(encoded);
+    const known = recent.find(({ bytes }) => equalBytes(bytes, encoded));
+    if (known !== undefined) return known.state;
+    // A view would keep its whole frame in memory.
+    const bytes = copyOf(encoded);
+    const state = decodeAnew(bytes);
+    if (recent.push({ bytes, state }) > RECENT.statesMax) recent.shift();
+    return state;
+  };
 }
 
 function bytesOf({ floorUs, ids, inner }: Identified<Uint8Array>): Uint8Array {

@@ -1,7 +1,10 @@
 /** Long lists of ids, which are joined in their bytes. idempotency.test.ts has the laws, on short ones. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { IdList } from "../../../src/core/crdt/id-list.js";
+import { withIds } from "../../../src/core/crdt/idempotency.js";
+import { register } from "../../../src/core/crdt/register.js";
 import { Reader, Writer } from "../../../src/util/bytes.js";
 import { idOf } from "./named-facts.js";
 
@@ -39,4 +42,18 @@ test("an id with two stamps is found among many equal ones", () => {
   const { ids } = listOf(NUMBERS).join(theirs);
   assert.deepEqual(ids.repeatedStamps(), [[stampOf(150), stampOf(151)]]);
   assert.equal(IdList.read(new Reader(bytesOf(ids))).count, 300);
+});
+
+test("a recent state with many ids is decoded once, and is not taken for another of the same length", () => {
+  const { mutate, encode, decode, bottom } = withIds(register);
+  const changeOf = (number: number) =>
+    ({ op: { kind: "delete" }, id: idNumber(number), stamp: stampOf(number), context: EMPTY_CONTEXT }) as const;
+  const full = Array.from({ length: 1000 }, (_, number) => changeOf(number)).reduce(mutate, bottom);
+  const first = decode(encode(full));
+  assert.equal(decode(encode(full)), first);
+  for (let number = 1000; number < 1004; number++) {
+    const bytes = encode(mutate(full, changeOf(number)));
+    assert.deepEqual(encode(decode(bytes)), bytes);
+  }
+  assert.notEqual(decode(encode(full)), first, "only a few are kept");
 });
