@@ -48,7 +48,13 @@ export class SurplusIds {
   private readonly timers = new Map<string, Cancel>();
   private isStopped = false;
 
-  constructor(private readonly parts: SurplusIdsParts) {}
+  /** A vote waits behind the large writes of its own key, so it gets more time than a silent peer would. */
+  private readonly patientParts: PollParts;
+
+  constructor(private readonly parts: SurplusIdsParts) {
+    const { rpc, ring, limits } = parts;
+    this.patientParts = { rpc, ring, limits: { ...limits, peerSilenceMsMax: limits.syncDeadlineMs } };
+  }
 
   /** The replica has read or committed this state. Reads count too, because a key that refuses writes has no commits. */
   consider(row: Uint8Array, state: Uint8Array): void {
@@ -75,7 +81,7 @@ export class SurplusIds {
   private forget(row: Uint8Array, onDone: () => void): void {
     const candidate = this.candidateOf(row);
     if (candidate === undefined) return onDone();
-    pollVotes(this.parts, [candidate], (unanimous) => {
+    pollVotes(this.patientParts, [candidate], (unanimous) => {
       if (this.isStopped) return;
       // One owner alone may have an old change. Quorums need not ask it, and anti-entropy skips rows that keep changing.
       if (unanimous.length === 0) this.parts.repairRow(row, onDone);
