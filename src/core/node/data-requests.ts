@@ -51,6 +51,7 @@ export function answerDataRequest(
     case "sync-shared":
     case "sync-blocks":
     case "sync-span":
+    case "sync-recent":
     case "sync-fetch":
       background.antiEntropy.onRequest(from, request, reply);
       return;

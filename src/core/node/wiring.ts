@@ -254,6 +254,7 @@ function openIncarnation(node: NodeBase): Incarnation {
     onReadinessChanged: (isRebuilding) => host.onChanged(self, isRebuilding ? "rebuilding" : "rebuilt"),
     onDoubted: () => {
       host.onDoubted();
+      all().background.scrub.onDoubted();
       all().indexes.upkeep.onDoubted();
     },
     onRenewed: () => {
@@ -432,6 +433,7 @@ function sharedByRepair({ node, incarnation, local, network }: Opened) {
     throttle: jobs.throttle,
     incarnationsWith: (peer: NodeId) => `${hybridClock.actor} ${peers.actorOf(peer)}`,
     canFetch: (peer: NodeId) => peers.can(peer, "fetch"),
+    hasRecentKeys: (peer: NodeId) => peers.can(peer, "recent-keys"),
     hasSegments: (peer: NodeId) => peers.can(peer, "segments"),
     isConfirmed: () => peers.isConfirmed,
     isClockCompared: () => peers.skew.isCompared,

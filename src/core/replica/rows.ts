@@ -37,6 +37,7 @@ export const SPACE = {
   journals: 6,
   indexes: 7,
   schedule: 8,
+  treeChanges: 11,
 } as const;
 
 /** The storage keys of all rows; `to` is the first key behind them. */

@@ -5,6 +5,7 @@
 import { DIRECTED_CLEAR_MUTANTS } from "./clear-mutants.js";
 import type { DirectedMutant } from "./mutant.js";
 import { SEGMENT_MUTANTS } from "./segment-mutants.js";
+import { TREE_MUTANTS } from "./tree-mutants.js";
 
 const COPYING = "core/rebalance/copying.js";
 const LEADER = "core/cluster-log/next-command.js";
@@ -20,6 +21,7 @@ const REQUESTS = "core/coordinator/moving-keys.test";
 
 export const LAYOUT_MUTANTS: readonly DirectedMutant[] = [
   ...SEGMENT_MUTANTS,
+  ...TREE_MUTANTS,
   {
     name: "writes-to-one-layout",
     defect: "while a partition moves, only the owners that are asked get its writes",
