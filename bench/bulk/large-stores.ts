@@ -16,7 +16,7 @@ import { benchCluster } from "../shared/cluster.js";
 import { addRows } from "../size/growing-store.js";
 
 export const VALUE_BYTES = 1000;
-export const LOOK_EVERY_MS = 50;
+const LOOK_EVERY_MS = 50;
 const DEADLINE_MS = 600_000;
 
 /** A cluster whose nodes are down, and have all keys, written in random order. */

@@ -8,7 +8,6 @@
 import { execFile } from "node:child_process";
 import { createReadStream, statSync } from "node:fs";
 import { finished } from "node:stream/promises";
-import { setTimeout as rest } from "node:timers/promises";
 import { promisify } from "node:util";
 import { LIMITS } from "../../src/core/config/limits.js";
 import type { LoadPlan } from "../../src/testing/load/plan.js";
@@ -19,7 +18,7 @@ import { closingAfter } from "../shared/closing.js";
 import type { BenchOptions, Result, Row, Table } from "../shared/report.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 import { evict } from "../size/page-cache.js";
-import { filledCluster, LOOK_EVERY_MS, p99Ms, readsOf, startWith, storeOf, VALUE_BYTES } from "./large-stores.js";
+import { filledCluster, p99Ms, readsOf, startWith, storeOf, VALUE_BYTES } from "./large-stores.js";
 
 const WIPED = "n3";
 const ROW_BY_ROW = "row by row";
@@ -81,7 +80,7 @@ export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions):
       ],
       rows,
       reference: ROW_BY_ROW,
-      more: [await readingOf(cluster, "n1", keys)],
+      more: [await readingOf(cluster, "n1")],
       notes: [
         `Three nodes, ${keys} keys of ${VALUE_BYTES} bytes, ${rounds} rounds. The time counts from the start of the process until it is ready.`,
         `busy: ${rate} requests a second at QUORUM, half of them writes.`,
@@ -90,8 +89,7 @@ export async function run({ quick, tiny, onProgress = () => {} }: BenchOptions):
   });
 }
 
-/** The node was written to since its start, so a kill leaves none of its hash trees. */
-async function readingOf(cluster: TestCluster, id: string, keys: number): Promise<Table> {
+async function readingOf(cluster: TestCluster, id: string): Promise<Table> {
   const file = storeOf(cluster, id);
   const uncached = (work: () => Promise<unknown>) => {
     evict([cluster.node(id).folder]);
@@ -102,25 +100,18 @@ async function readingOf(cluster: TestCluster, id: string, keys: number): Promis
   const words = [MAIN_FILE, "buckets", id, "--config", cluster.file];
   const buckets = await uncached(() => promisify(execFile)(process.execPath, words));
   const start = await uncached(() => cluster.start(id));
-  let scrubbed = 0;
-  for (let before = -1; scrubbed === 0 || scrubbed > before; scrubbed = await scrubbedAt(cluster.node(id).url)) {
-    before = scrubbed;
-    await rest(scrubbed === 0 || scrubbed >= keys ? LOOK_EVERY_MS : 1000);
-  }
   return {
     title: `Reading a store of ${(statSync(file).size / 1e6).toFixed(0)} MB that is not cached`,
-    columns: [{ name: "by", isLabel: true }, { name: "seconds", digits: 2 }, { name: "rows read twice, %" }],
+    columns: [
+      { name: "by", isLabel: true },
+      { name: "seconds", digits: 2 },
+    ],
     rows: [
       { by: "one pass through the file", seconds: copy },
       { by: "murmur buckets", seconds: buckets },
-      { by: "a start after a kill", seconds: start, "rows read twice, %": (100 * scrubbed) / keys },
+      { by: "a start after a kill", seconds: start },
     ],
   };
-}
-
-async function scrubbedAt(url: string): Promise<number> {
-  const metrics = await (await fetch(`${url}/metrics`)).text();
-  return Number(/^murmur_scrubbed_rows_total\S* (\d+)/m.exec(metrics)?.[1] ?? 0);
 }
 
 async function secondsOf(work: () => Promise<unknown>): Promise<number> {

@@ -421,7 +421,7 @@ export const CORE_LIMITS = {
     10 * MINUTE_MS,
     SECOND_MS,
     24 * 60 * MINUTE_MS,
-    "how often Merkle trees without new writes are saved, so that they need not be built again after a crash",
+    "the longest time between two saves of changed Merkle trees; a start after a kill reads the log of their changes since the last one",
   ),
   upkeepIdlePercent: limit(50, 1, 100, "the share of the event loop's time for background work while no client waits"),
   upkeepBusyPercent: limit(

@@ -18,6 +18,7 @@ import type { SyncParts } from "./blocks.js";
 import { type SessionEnd, type SessionOrder, type SessionReport, SyncSession } from "./exchange.js";
 import { BlockAnswers } from "./exchange-answers.js";
 import { answerFetch } from "./fetch-answer.js";
+import { answerRecent } from "./recent-sync.js";
 import { answerSpan } from "./span-answer.js";
 import { digestOfPartitions, isAtSameStep, partitionsIn } from "./sync-scope.js";
 
@@ -123,7 +124,7 @@ export class AntiEntropy {
 
   onRequest(
     from: NodeId,
-    request: RequestOf<"sync-shared" | "sync-blocks" | "sync-span" | "sync-fetch">,
+    request: RequestOf<"sync-shared" | "sync-blocks" | "sync-span" | "sync-fetch" | "sync-recent">,
     reply: (reply: Reply) => void,
   ): void {
     if (request.kind === "sync-shared") return reply(this.onShared(from, request));
@@ -134,6 +135,7 @@ export class AntiEntropy {
     if (!isAtSameStep(this.parts.ring, request.scope) || !this.serve(from, leaseMs)) return reply(BUSY);
     if (request.kind === "sync-fetch") answerFetch(this.parts, request, reply);
     else if (request.kind === "sync-span") answerSpan(this.parts, from, request, reply);
+    else if (request.kind === "sync-recent") reply(answerRecent(this.parts, from, request));
     else new BlockAnswers(this.parts, from, request, reply).start();
   }
 

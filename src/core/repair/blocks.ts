@@ -69,6 +69,8 @@ export interface SyncParts {
   readonly canFetch: (peer: NodeId) => boolean;
   /** Whether a peer is connected and understands `sync-span`. */
   readonly hasSegments: (peer: NodeId) => boolean;
+  /** Whether a peer is connected and understands `sync-recent`. */
+  readonly hasRecentKeys: (peer: NodeId) => boolean;
   readonly throttle: Throttle;
   readonly jobs: JobRunner;
   readonly diskNews: DiskNewsExchange;

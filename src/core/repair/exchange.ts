@@ -10,7 +10,7 @@
  *
  * A block of which this node lacks most rows is fetched whole (transfer.ts), and then compared like any other. So a fetch
  * only saves work, and decides nothing. The cells of a wide row share one token, so their block is compared by
- * crowded-block.ts.
+ * crowded-block.ts. Before a large leaf is read, recent-sync.ts tries the keys that were written last.
  *
  * The stack has the blocks that remain, with the lowest tokens on top. So all partitions before the top block are
  * compared. They are in sync, except those in `notSynced`. If a session breaks off, nothing is lost, and a later one
@@ -47,6 +47,7 @@ import {
   WHOLE_RING,
 } from "./blocks.js";
 import { CrowdedBlock, type Treatment } from "./crowded-block.js";
+import { isWorthGuessing, RecentSync } from "./recent-sync.js";
 import { digestOfPartitions, scopeOf, usualPartitions } from "./sync-scope.js";
 import { Transfer } from "./transfer.js";
 
@@ -109,6 +110,8 @@ interface PendingBlock {
   /** The block lies in one that was fetched. It is not fetched again, because this node may refuse the rows. */
   readonly wasFetched?: boolean;
   readonly isCrowded?: boolean;
+  /** The last keys of the block have been compared, and it still differs. */
+  readonly wasGuessed?: boolean;
 }
 
 /** Neighbouring blocks are fetched together until they have so many pages. Partitions get ready only between fetches. */
@@ -264,6 +267,8 @@ export class SyncSession {
     ) {
       sent.push(this.stack.pop() as PendingBlock);
     }
+    const large = sent.filter((pending) => this.mayGuess(pending)).map(({ block }) => block);
+    if (large.length > 0) return this.compareRecent(top.placement, sent, large);
     const blocks = sent.map(({ block }) => block);
     this.call({ kind: "sync-blocks", placement: top.placement, blocks, scope: this.scope }, ({ answers }) => {
       if (answers.length === 0 || answers.length > sent.length) return this.end("broken");
@@ -271,6 +276,32 @@ export class SyncSession {
       this.stack.push(...sent.splice(answers.length).reverse());
       this.handleAnswers(sent, answers, 0, []);
     });
+  }
+
+  /** Only routine sessions guess. The others count each difference once, or are not about missed writes. */
+  private mayGuess({ placement, block, wasGuessed }: PendingBlock): boolean {
+    if (wasGuessed === true || this.order.isRoutine !== true) return false;
+    return this.parts.hasRecentKeys(this.peer) && isWorthGuessing(this.parts, placement, block);
+  }
+
+  /** Compares the last keys of the large ones among some blocks, and puts all that still differ back on the stack. */
+  private compareRecent(placement: number, taken: PendingBlock[], large: readonly SummedBlock[]): void {
+    new RecentSync(this.parts, placement, large, {
+      blocks: this.blocks,
+      transfer: this.transfer,
+      scope: this.scope,
+      call: (request, onReply) => this.call(request, onReply),
+      compareRows: (block, ours, theirs) => this.compareRows({ placement, block }, ours, theirs),
+      onBroken: () => this.end("broken"),
+      onEnd: (equal) => {
+        for (const pending of taken.reverse()) {
+          if (equal.has(pending.block)) continue;
+          const block = { ...pending.block, ...this.blocks.sumOf(placement, pending.block) };
+          this.stack.push({ ...pending, block, wasGuessed: true });
+        }
+        this.next();
+      },
+    }).ask();
   }
 
   /** Handles the answers from `index` on. `differing` collects the blocks that are to be compared next. */

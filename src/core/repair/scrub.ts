@@ -3,8 +3,8 @@
  *
  * A row that is never read can be damaged unnoticed, and on the day it is needed it may be the last copy. So the whole
  * store is read once in `scrubIntervalMs`, throttled like all background work. The position of the walk follows from
- * the clock, so that a node that restarts every day still gets through its store. After a kill the last writes may be
- * incomplete: then a walk without pauses begins at once, and begins again if it is interrupted. It passes over the rows
+ * the clock, so that a node that restarts every day still gets through its store. After a power cut the disk may have
+ * torn pages: then a walk without pauses begins at once, and begins again if it is interrupted. It passes over the rows
  * that the building of the hash trees has just read and found sound, so that the store is read only once.
  *
  * It finds:
@@ -42,7 +42,7 @@ type ScrubParts = Pick<
   SyncParts,
   "clock" | "meter" | "storage" | "limits" | "ring" | "merkle" | "jobs" | "onDisorder"
 > & {
-  readonly hybridClock: Pick<HybridClock, "renewKeepingReadiness" | "isUnchecked">;
+  readonly hybridClock: Pick<HybridClock, "renewKeepingReadiness" | "isUnchecked" | "isCopyOfRunning">;
   readonly onDamaged: (row: Uint8Array) => void;
   /** Rows are missing here: sync with the peers at once. */
   readonly onMissing: () => void;
@@ -109,10 +109,11 @@ export class Scrub implements Job {
   private hasRenewed = false;
   /** Strays that could not be deleted, by map key. */
   private readonly undeletable = new Set<string>();
-  /** What the first walk after a kill need not read, in the order of the rows. */
+  /** What the first walk after a power cut need not read, in the order of the rows. */
   private sound: SoundRange[] = [];
   /** Whether the walk has its position. */
   private hasBegun = false;
+  private hasDoubtedTrees = false;
 
   constructor(private readonly parts: ScrubParts) {
     this.leaves = new LeafCheck(parts.ring, parts.merkle);
@@ -125,6 +126,19 @@ export class Scrub implements Job {
     if (this.pass.onEnd !== undefined) return;
     this.hasBegun = false;
     this.job.startWith((step) => this.step(step));
+  }
+
+  /**
+   * The store may have lost writes. A copy that was written over its files looks like a killed store at first, and its
+   * saved trees may count rows that it lacks.
+   */
+  onDoubted(): void {
+    const { hybridClock } = this.parts;
+    if (!hybridClock.isCopyOfRunning || this.hasDoubtedTrees) return;
+    this.hasDoubtedTrees = true;
+    this.leaves.recheck(0, this.leaves.total);
+    hybridClock.isUnchecked = true;
+    if (this.hasBegun) this.start();
   }
 
   /**
@@ -167,7 +181,7 @@ export class Scrub implements Job {
     return { rows, progress: this.leaves.numberOf(this.position) / this.leaves.total, found: { ...found } };
   }
 
-  /** Resumes the slow walk where it should be at this time; after a kill, begins with one walk without pauses. */
+  /** Resumes the slow walk where it should be at this time; an unchecked store first gets a walk without pauses. */
   private resume(): void {
     const { clock, limits, hybridClock } = this.parts;
     const share = (clock.wallMs() % limits.scrubIntervalMs) / limits.scrubIntervalMs;

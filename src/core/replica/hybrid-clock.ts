@@ -120,8 +120,9 @@ export class HybridClock {
   private foundUs = Number.POSITIVE_INFINITY;
   private highestWallMs: number;
   /**
-   * Whether the stored rows have to be checked: a process was killed or lost its power, so its last writes may be
-   * incomplete. False again when a scrub has read all rows. An orderly stop does not change this.
+   * Whether the stored rows have to be checked: the machine lost its power, or the files were copied from a running
+   * node, so they may be incomplete. A mere kill tears nothing, because the kernel has all that the process wrote. False
+   * again when a scrub has read all rows. An orderly stop does not change this.
    */
   isUnchecked: boolean;
   /**
@@ -129,6 +130,9 @@ export class HybridClock {
    * derive from them, so such records name this time, and hold only while it stays the same.
    */
   readonly upgradedAtUs: number;
+  /** Whether a peer has shown the store to be an old copy that was made while its node ran, and so may be torn. */
+  isCopyOfRunning = false;
+  private readonly wasKilled: boolean;
   /** The highest stamp given out above an insane one, and its actor. Neither may influence the clock. */
   private aheadUs = 0;
   private aheadActor: Actor;
@@ -148,10 +152,11 @@ export class HybridClock {
   ) {
     const record = readClockRecord(world.storage);
     const wasKilled = record !== undefined && !record.isStopped;
-    this.isUnchecked = wasKilled || record?.isUnchecked === true;
     this.upgradedAtUs = record?.upgradedAtUs ?? Math.max(0, this.wallUs());
+    this.wasKilled = wasKilled;
     const powerLost = wasKilled && record?.bootId !== world.bootId;
     const isCopy = record?.identity !== undefined && record.identity !== world.storage.identity();
+    this.isUnchecked = powerLost || (wasKilled && isCopy) || record?.isUnchecked === true;
     // The setting of the former process counts too: it may have been changed because writes were lost.
     const isLazy = durability === "os" || record?.isLazy === true;
     const isTrusted = record !== undefined && !isCopy && !(powerLost && isLazy);
@@ -270,7 +275,10 @@ export class HybridClock {
       this.world.meter.count("murmur_insane_stamps_total");
       return;
     }
-    if (isForgotten) this.renew("another node has a stamp of this store that the store does not remember");
+    if (isForgotten) {
+      this.isCopyOfRunning = this.wasKilled;
+      this.renew("another node has a stamp of this store that the store does not remember");
+    }
     this.lastUs = Math.max(this.lastUs, stamp.timeUs);
     if (stamp.timeUs > this.wallUs() + CLOCKS_DIFFER_MS * 1000) this.futureUs = Math.max(this.futureUs, stamp.timeUs);
   }
@@ -289,8 +297,10 @@ export class HybridClock {
 
   /** A peer remembers this bound of the present actor. `isFirst`: it may remember it from before this process. */
   observeRemembered(boundUs: number, isFirst: boolean): void {
-    if (boundUs > (isFirst ? this.foundUs : this.pendingBoundUs))
+    if (boundUs > (isFirst ? this.foundUs : this.pendingBoundUs)) {
+      this.isCopyOfRunning = this.wasKilled;
       this.renew("a peer remembers more of this store than it does itself");
+    }
   }
 
   /** Begins a new incarnation that may have lost data: no partition is ready any more. Stamps still go up. */

@@ -177,6 +177,18 @@ export const SYNC_MESSAGES = {
     scope: optional(syncScope),
   }),
   "sync-span-reply": message({ code: 79, lane: "bulk" }).of({ answer: spanAnswer }),
+
+  /** Asks for the last `depth` keys that were written in each leaf of some blocks; see core/repair/recent-sync.ts. */
+  "sync-recent": message({ code: 126, ...REPAIRS, reply: "sync-recent-reply" }).of({
+    placement: u8,
+    blocks: list(summedBlock),
+    depth: u8,
+    scope: optional(syncScope),
+  }),
+  /** For each block: its sum, unless it is less than a leaf, and the first 32 bits of the tokens of these keys. */
+  "sync-recent-reply": message({ code: 127, lane: "bulk" }).of({
+    answers: list(struct({ sum: optional(struct(blockSum)), words: list(u32) })),
+  }),
 };
 
 export type DiskNews = TypeOf<typeof diskNews>;

@@ -53,15 +53,16 @@ function foundAt(cluster: SimCluster, node: string, kind: string): number {
   return cluster.meter(node).sum("murmur_scrub_found_total", { kind });
 }
 
-/** Kills a node, changes its disk, and starts it again. */
+/** Cuts the power of a node, changes its disk, and starts it again. */
 function restartWith(cluster: SimCluster, node: string, flip: (rows: Uint8Array[]) => void): void {
   const rows = rowsOf(cluster, node);
   cluster.crash(node);
+  cluster.losePower(node, 0);
   flip(rows);
   cluster.start(node);
 }
 
-test("after a kill all rows are checked at once, and rows with a flipped bit are repaired", () => {
+test("after a power cut all rows are checked at once, and rows with a flipped bit are repaired", () => {
   const cluster = filled("flips");
   restartWith(cluster, "n2", (rows) => {
     for (const index of [3, 77, 499]) cluster.disk("n2").flip(rows[index] as Uint8Array, 8 * 16 + index);
@@ -83,9 +84,12 @@ test("a record that is shorter than its digest is repaired like any damaged one"
   assert.ok(isWhole(cluster));
 });
 
-test("after a kill the rows are read once, for the hash trees and for their check together", () => {
+test("the rows of a copy of a running store are read once, for the hash trees and for their check together", () => {
   const cluster = filled("once");
-  restartWith(cluster, "n2", () => {});
+  cluster.crash("n2");
+  cluster.disk("n2").copy();
+  cluster.disk("n2").restore("files");
+  cluster.start("n2");
   cluster.run(100);
   assert.ok(cluster.meter("n2").sum("murmur_scrubbed_rows_total") <= 64, "only the first slice is read again");
   assert.equal(cluster.member("n2").describe().rows, KEYS);
@@ -162,7 +166,7 @@ test("many damaged counters renew the incarnation once, not once for each", () =
   assert.equal(cluster.meter("n1").sum("murmur_incarnations_total"), 1);
 });
 
-test("damaged keys all over a store renew the incarnation once in the walk after a kill, not once in each turn", () => {
+test("damaged keys all over a store renew the incarnation once in the walk after a power cut, not once in each turn", () => {
   const cluster = filled("all over", { scanRowsMax: 16 });
   restartWith(cluster, "n2", (rows) => {
     for (const index of [10, 150, 290, 430]) cluster.disk("n2").flipKey(rows[index] as Uint8Array, 8 * 14 + 2);
@@ -220,7 +224,7 @@ test("a row that the disk does not store is tried again at ever longer intervals
   );
 });
 
-/** Events that interrupt the walk after a kill. */
+/** Events that interrupt the walk after a power cut. */
 const INTERRUPTIONS: Readonly<Record<string, (cluster: SimCluster) => void>> = {
   "an orderly stop": (cluster) => {
     let isStopped = false;
@@ -235,7 +239,7 @@ const INTERRUPTIONS: Readonly<Record<string, (cluster: SimCluster) => void>> = {
 };
 
 for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
-  test(`all rows are checked soon after a kill, though ${name} interrupts the walk`, () => {
+  test(`all rows are checked soon after a power cut, though ${name} interrupts the walk`, () => {
     const cluster = filled(`given up for ${name}`, { scanRowsMax: 16 });
     restartWith(cluster, "n2", (rows) => cluster.disk("n2").flip(rows[400] as Uint8Array, 9999));
     cluster.runUntil(() => cluster.meter("n2").sum("murmur_scrubbed_rows_total") > 0);

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import { treeKey } from "../../../src/core/replica/merkle/tree-record.js";
 import { isSoundRecord, keyOfRow } from "../../../src/core/replica/rows.js";
 import { SimDisk } from "../../../src/sim/disk.js";
 import { whyDiverged } from "../../../src/sim/invariants.js";
@@ -312,6 +313,8 @@ test("a damaged row does not stop the sync of the others, and is repaired", () =
   cluster.run(20_000);
   assert.equal(dumpOf(cluster, "n1"), dumpOf(cluster, "n3"));
   cluster.crash("n2");
+  // Without its saved tree, the start reads the row.
+  cluster.disk("n2").damage(treeKey(0, 0));
   cluster.start("n2");
   cluster.run(100);
   assert.ok(cluster.logLines.some((sentence) => sentence.includes("some records of the store cannot be read")));

@@ -334,6 +334,7 @@ test("a store that misses rows before any peer has said what it remembers does n
   for (const key of ["a", "b"]) assert.ok(write(cluster, "n1", key, { kind: "add", by: 1 }, "ALL").ok);
   cluster.crash("n1");
   const [row] = cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 1);
+  cluster.losePower("n1", 0);
   cluster.disk("n1").flipKey(row as Uint8Array, 8 * 14);
   cluster.network.partition([["n1"], ["n2", "n3"]]);
   cluster.start("n1");

@@ -212,6 +212,11 @@ export class Leaves {
     return partitionOfRow(row, this.perPlacement);
   }
 
+  /** The leaf of the tokens that begin with these 32 bits. */
+  leafOfWord(tokenWord: number): number {
+    return this.bits === 0 ? 0 : tokenWord >>> (32 - this.bits);
+  }
+
   /** Whether all sums are the same. Both must have the same layout. */
   equals(other: Leaves): boolean {
     return this.placements.every((partitions, placement) =>

@@ -30,7 +30,7 @@ function overlap(a: Stretch, b: Stretch): boolean {
 /**
  * Computes leaves from the stored rows, one stretch at a time and a slice per step.
  *
- * After an unclean stop these are all leaves of the partitions without a stored record (tree.ts); later, the leaf of a
+ * At a start these are all leaves of the partitions without a valid record (saved-trees.ts); later, the leaf of a
  * row that could not be read and was replaced. Meanwhile a write behind the cursor changes the sums at once, and one
  * ahead of it is counted when the cursor gets there.
  */

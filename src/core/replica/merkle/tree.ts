@@ -6,27 +6,16 @@
  * both own. If they agree, they find out with eight bytes.
  *
  * Every change of a row goes through here, so that rows and sums always agree. The sums count durable rows: a failed
- * commit does not change them. They are in memory (leaves.ts). At an orderly stop, and from time to time before, they
- * are stored; the rest is computed again after a start (rebuild.ts).
+ * commit does not change them. They are in memory (leaves.ts) and on disk (saved-trees.ts). What a start does not find
+ * there is computed from the rows (rebuild.ts).
  */
 
-import { Reader, Writer } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
 import type { JobRunner } from "../../jobs/runner.js";
-import {
-  type Cancel,
-  type NodeId,
-  type Storage,
-  StorageDamage,
-  type StorageError,
-  type World,
-  type Write,
-} from "../../ports.js";
+import type { Cancel, NodeId, Storage, World, Write } from "../../ports.js";
 import type { TokenBlock } from "../../rpc/messages.js";
-import { isUnusable } from "../damage.js";
+import { lastEndOf } from "../hybrid-clock.js";
 import type { Owners } from "../readiness.js";
-import { ownRecord, partitionOfRow, placementOfRow, SPACE, stateOfRecord } from "../rows.js";
-import type { SliceSize } from "../slice.js";
 import {
   addSum,
   countOf,
@@ -37,106 +26,13 @@ import {
   newSum,
   placementsOf,
   type Stretch,
-  SUM_WORDS,
   type Sum,
 } from "./leaves.js";
 import { type OnRead, TreeRebuild } from "./rebuild.js";
+import { RecentKeys } from "./recent-keys.js";
+import { type OnCommitted, SavedTrees } from "./saved-trees.js";
 import { Segments } from "./segments.js";
-
-/** The storage keys of all tree records; `to` is the first key behind them. */
-export const ALL_TREES = { from: Uint8Array.of(SPACE.trees), to: Uint8Array.of(SPACE.trees + 1) };
-
-const RECORD_FORMAT = 2;
-
-/**
- * The stored leaves of one partition.
- *
- * The next write to the partition deletes the record in the same batch, and so does the discovery that a leaf is wrong.
- * So a record that is found at a start is valid, however the process ended. (To update the record with each row would
- * double the cost of a write.)
- *
- * A record is valid only in the files in which it was written. A copy may lack rows that the record counts, if it was
- * made while they changed; with these sums it would look complete to its peers.
- */
-interface TreeRecord {
-  readonly placement: number;
-  readonly partition: number;
-  /**
-   * The words of the leaves, or undefined if the record cannot be used. The next write to the partition still has to
-   * delete it.
-   */
-  readonly leaves: Uint32Array | undefined;
-}
-
-/**
- * The dimensions and origin of stored leaves. A record can be used only if its shape is that of the leaves in memory.
- */
-interface TreeShape {
-  readonly partitions: number;
-  readonly leaves: number;
-  /** The identity of the store's files: see `Storage.identity`. */
-  readonly identity: string;
-}
-
-function keyOf(placement: number, partition: number): Uint8Array {
-  return new Writer(6).u8(SPACE.trees).u8(placement).u32(partition).finish();
-}
-
-/** Stores the leaves of a partition; `words` are undefined if it has no rows. */
-function putTree(
-  placement: number,
-  partition: number,
-  { partitions, leaves, identity }: TreeShape,
-  words: Uint32Array | undefined,
-): Write {
-  const writer = new Writer(64 + (words?.byteLength ?? 0)).u8(RECORD_FORMAT).u32(partitions).u32(leaves).text(identity);
-  if (words !== undefined) writer.words(words);
-  return ownRecord(keyOf(placement, partition), writer.finish());
-}
-
-function removeTree(placement: number, partition: number): Write {
-  return { key: keyOf(placement, partition), value: undefined };
-}
-
-/** Reads some records from a position on. Throws StorageDamage. */
-function readTrees(
-  storage: Storage,
-  from: Uint8Array,
-  shape: TreeShape,
-  size: SliceSize,
-): { readonly records: TreeRecord[]; readonly next: Uint8Array | undefined } {
-  const rows = storage.scan(from, ALL_TREES.to, size.rowsMax, size.bytesMax);
-  const records = rows.map(({ key, value }) => recordOf(key, value, shape));
-  const last = rows.at(-1);
-  return { records, next: last === undefined ? undefined : Buffer.concat([last.key, Uint8Array.of(0)]) };
-}
-
-function recordOf(key: Uint8Array, value: Uint8Array, shape: TreeShape): TreeRecord {
-  const address = new Reader(key.subarray(1));
-  const placement = address.u8();
-  const partition = address.u32();
-  try {
-    return { placement, partition, leaves: leavesOf(new Reader(stateOfRecord(key, value)), shape) };
-  } catch (error) {
-    if (!isUnusable(error)) throw error;
-    return { placement, partition, leaves: undefined };
-  }
-}
-
-/**
- * The words of a record's leaves, or undefined if the record has another format, was made with other limits, or belongs
- * to other files.
- */
-function leavesOf(reader: Reader, { partitions, leaves, identity }: TreeShape): Uint32Array | undefined {
-  if (reader.u8() !== RECORD_FORMAT || reader.u32() !== partitions || reader.u32() !== leaves) return undefined;
-  if (reader.text() !== identity) return undefined;
-  if (reader.remaining === 0) return new Uint32Array(leaves * SUM_WORDS);
-  const words = reader.words(leaves * SUM_WORDS);
-  reader.end();
-  return words;
-}
-
-type OnCommitted = (error?: StorageError) => void;
+import { readFirstTree } from "./tree-record.js";
 
 /** Keeps sums of its own over parts of leaves, which have to follow the rows as the leaves do. */
 export interface TreeWatcher {
@@ -151,33 +47,25 @@ export interface RowDeriver {
   derive(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, batch: Write[]): void;
 }
 
-type PartitionId = { readonly placement: number; readonly partition: number };
-
-/** What is known of a partition's stored record. */
-interface RecordState {
-  /** There may be a record, valid or not: the next write to the partition deletes it. */
-  mayExist: boolean;
-  /** There is a record, and it is valid. */
-  isValid: boolean;
-  /** This process has found a record on disk. */
-  isFound: boolean;
-  /** The number of pending commits of rows in the partition. */
-  pendingRows: number;
+/**
+ * How many leaves a partition gets at a start. After a change of the layout there may be room for more than were saved,
+ * but only the rows can give their sums. A start after a kill leaves that to a later one.
+ */
+function leavesAtStart(storage: Storage, wanted: number): number {
+  const saved = readFirstTree(storage);
+  if (typeof saved === "string" || saved.leaves >= wanted) return wanted;
+  return lastEndOf(storage) === "killed" ? saved.leaves : wanted;
 }
-
-/** How many records one turn stores. They are few, because the turn has to encode and hash their leaves. */
-const RECORDS_PER_TURN = 16;
-const SAVE_PAUSE_MS = 10;
 
 export class Merkle {
   /** The sums in memory. Only this class changes them. */
   readonly leaves: Leaves;
   readonly segments: Segments;
+  readonly recentKeys: RecentKeys;
   private readonly watchers: TreeWatcher[] = [];
   private readonly derivers: RowDeriver[] = [];
   private readonly treeRebuild: TreeRebuild;
-  /** The state of each stored record, by placement and partition. */
-  private readonly records: RecordState[][];
+  private readonly saved: SavedTrees;
   private isStopped = false;
   private wasBuilt = false;
   private cancel: Cancel | undefined;
@@ -190,14 +78,13 @@ export class Merkle {
     private readonly owners: Owners,
     jobs: JobRunner,
   ) {
-    this.leaves = new Leaves(owners, leavesPerPartition(owners, limits));
+    this.leaves = new Leaves(owners, leavesAtStart(world.storage, leavesPerPartition(owners, limits)));
     this.treeRebuild = new TreeRebuild(world, limits, jobs, this.leaves, (stretch) => this.invalidate(stretch));
     const isKnown = (stretch: Stretch) => this.wasBuilt && this.treeRebuild.isKnown(stretch, EVERY_PARTITION);
     this.segments = new Segments(world, limits, this.leaves, isKnown);
     this.watch(this.segments);
-    // Until the disk has been read, each partition may have a record.
-    this.records = [];
-    this.addPlacements();
+    this.recentKeys = new RecentKeys(limits, this.leaves);
+    this.saved = new SavedTrees(world, limits, owners, this.leaves, isKnown);
   }
 
   watch(watcher: TreeWatcher): void {
@@ -211,9 +98,7 @@ export class Merkle {
 
   /** Adds empty trees for the placements that the layout has got. */
   addPlacements(): void {
-    const { placements, partitions } = this.owners;
-    const unknown = (): RecordState => ({ mayExist: true, isValid: false, isFound: false, pendingRows: 0 });
-    while (this.records.length < placements) this.records.push(Array.from({ length: partitions }, unknown));
+    this.saved.addPlacements();
     this.leaves.addPlacements();
   }
 
@@ -221,19 +106,17 @@ export class Merkle {
   build(onBuilt: () => void, onRead: OnRead): void {
     this.treeRebuild.onRead = onRead;
     this.waiting.push(onBuilt);
-    this.load(ALL_TREES.from);
+    this.compute(this.saved.load());
   }
 
   /** Computes all leaves again after a store rebuild. */
   rebuild(onBuilt: () => void): void {
     this.waiting.push(onBuilt);
-    // Records that are still being loaded belong to the former store.
     this.cancel?.();
     this.wasBuilt = false;
-    for (const placement of this.records.keys()) {
-      this.invalidate({ placement, first: 0, end: this.leaves.perPlacement });
-    }
-    this.computeMissing();
+    const all = placementsOf(this.owners).map((placement) => ({ placement, first: 0, end: this.leaves.perPlacement }));
+    for (const stretch of all) this.invalidate(stretch);
+    this.compute(all);
   }
 
   /**
@@ -245,8 +128,7 @@ export class Merkle {
     // By then all pending commits have called back and are counted in the sums.
     this.world.storage.commit([], () => {
       this.treeRebuild.stop();
-      const writes = [...this.unsaved()].map((id) => this.recordToSave(id));
-      this.world.storage.commit(writes, () => onStopped());
+      this.saved.stop(onStopped);
     });
   }
 
@@ -264,12 +146,6 @@ export class Merkle {
     return countOf(this.leaves.all);
   }
 
-  /** How many leaves there are, and the files that they belong to. */
-  private get shape(): TreeShape {
-    const { owners, leaves, world } = this;
-    return { partitions: owners.partitions, leaves: leaves.perPartition, identity: world.storage.identity() };
-  }
-
   /** How many leaves have rows that the disk cannot read. */
   get unreadableLeaves(): number {
     return this.treeRebuild.unreadableLeaves;
@@ -277,14 +153,15 @@ export class Merkle {
 
   /** Whether any row in the partition of this one has a commit pending. If none has, a scan shows their latest records. */
   hasPendingBeside(row: Uint8Array): boolean {
-    return this.recordStateOf(placementOfRow(row), partitionOfRow(row, this.owners.partitions)).pendingRows > 0;
+    return this.saved.hasPendingBeside(row);
   }
 
   /** Replaces a row's latest record `before` by `after`. Undefined means that there is no record. */
   commit(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined, onDone: OnCommitted): void {
-    this.write(row, before, after, (error) => {
+    this.saved.commit(row, before, after, this.batchOf(row, before, after), (error) => {
       if (error === undefined) {
         this.treeRebuild.change(row, before, after);
+        if (after !== undefined) this.recentKeys.onWritten(row);
         for (const watcher of this.watchers) watcher.onChange(row, before, after);
       }
       onDone(error);
@@ -293,7 +170,7 @@ export class Merkle {
 
   /** Replaces a record that cannot be read. Its digest is unknown, so the leaf is computed again. */
   replace(row: Uint8Array, after: Uint8Array | undefined, onDone: OnCommitted): void {
-    this.write(row, undefined, after, (error) => {
+    this.saved.commitUnlogged(row, this.batchOf(row, undefined, after), (error) => {
       if (error === undefined) this.treeRebuild.again(row);
       onDone(error);
     });
@@ -345,67 +222,20 @@ export class Merkle {
     if (!this.treeRebuild.isKnown(stretch, counts)) sum.set([random.u32(), random.u32()]);
   }
 
-  private write(
-    row: Uint8Array,
-    before: Uint8Array | undefined,
-    after: Uint8Array | undefined,
-    onDone: OnCommitted,
-  ): void {
-    const partition = partitionOfRow(row, this.owners.partitions);
+  private batchOf(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): Write[] {
     const batch: Write[] = [{ key: row, value: after }];
     for (const deriver of this.derivers) deriver.derive(row, before, after, batch);
-    this.commitTo({ placement: placementOfRow(row), partition }, batch, onDone);
+    return batch;
   }
 
-  /** Commits rows, and deletes the partition's record in the same batch: it would not count them. */
-  private commitTo({ placement, partition }: PartitionId, batch: Write[], onDone: OnCommitted): void {
-    const record = this.recordStateOf(placement, partition);
-    const deletesRecord = record.mayExist;
-    if (deletesRecord) batch.push(removeTree(placement, partition));
-    record.pendingRows++;
-    this.world.storage.commit(batch, (error) => {
-      record.pendingRows--;
-      if (error === undefined && deletesRecord) {
-        record.mayExist = false;
-        record.isValid = false;
-      }
-      onDone(error);
-    });
-  }
-
-  /** Deletes the records of these leaves: they may count rows that the disk has lost, and would be trusted. */
   private invalidate(stretch: Stretch): void {
     for (const watcher of this.watchers) watcher.onInvalid(stretch);
-    const { placement, first, end } = stretch;
-    const { perPartition } = this.leaves;
-    for (let partition = Math.floor(first / perPartition); partition * perPartition < end; partition++) {
-      const record = this.recordStateOf(placement, partition);
-      record.isValid = false;
-      if (record.mayExist) this.commitTo({ placement, partition }, [], () => {});
-    }
+    this.saved.invalidate(stretch);
   }
 
-  private load(from: Uint8Array): void {
-    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.limits;
-    try {
-      const { records, next } = readTrees(this.world.storage, from, this.shape, { rowsMax, bytesMax });
-      for (const { placement, partition, leaves } of records) this.take(placement, partition, leaves);
-      if (next !== undefined) {
-        this.cancel = this.world.clock.after(0, () => this.load(next));
-        return;
-      }
-      for (const record of this.records.flat()) record.mayExist &&= record.isFound;
-    } catch (error) {
-      if (!(error instanceof StorageDamage)) throw error;
-      // It is unknown which records exist. The missing leaves are computed, and the next write to a partition deletes
-      // its record.
-    }
-    this.computeMissing();
-  }
-
-  /** Computes the leaves without a valid record, and calls `onBuilt`. */
-  private computeMissing(): void {
-    for (const stretch of this.unknownStretches()) this.treeRebuild.add(stretch);
+  /** Computes leaves from their rows, and calls `onBuilt`. */
+  private compute(stretches: readonly Stretch[]): void {
+    for (const stretch of stretches) this.treeRebuild.add(stretch);
     this.treeRebuild.run(() => {
       this.wasBuilt = true;
       this.treeRebuild.onRead = undefined;
@@ -415,75 +245,13 @@ export class Merkle {
     });
   }
 
-  private take(placement: number, partition: number, words: Uint32Array | undefined): void {
-    const record = this.records[placement]?.[partition];
-    if (record === undefined) return;
-    record.isFound = true;
-    if (words === undefined) return;
-    record.isValid = true;
-    this.leaves.load(placement, partition, words);
-  }
-
-  /** The partitions without a valid record, neighbours as one stretch. */
-  private unknownStretches(): { placement: number; first: number; end: number }[] {
-    const { perPartition } = this.leaves;
-    return this.records.flatMap((partitions, placement) => {
-      const stretches: { placement: number; first: number; end: number }[] = [];
-      for (const [partition, { isValid }] of partitions.entries()) {
-        if (isValid) continue;
-        const first = partition * perPartition;
-        const last = stretches.at(-1);
-        if (last?.end === first) last.end += perPartition;
-        else stretches.push({ placement, first, end: first + perPartition });
-      }
-      return stretches;
-    });
-  }
-
   private scheduleSaves(): void {
     if (this.isStopped) return;
-    this.cancel = this.world.clock.after(this.limits.treeNoteIntervalMs, () => this.saveSome(this.unsaved()));
-  }
-
-  /**
-   * Stores some records, and goes on after a pause. A round stores each partition at most once. Each write deletes the
-   * record of its partition, so under a steady load the round would never end otherwise.
-   */
-  private saveSome(round: Iterator<PartitionId>): void {
-    const due: Write[] = [];
-    while (due.length < RECORDS_PER_TURN) {
-      const next = round.next();
-      if (next.done === true) break;
-      due.push(this.recordToSave(next.value));
-    }
-    if (due.length > 0) this.world.storage.commit(due, () => {});
-    if (due.length === RECORDS_PER_TURN) {
-      if (!this.isStopped) this.cancel = this.world.clock.after(SAVE_PAUSE_MS, () => this.saveSome(round));
-      return;
-    }
-    this.treeRebuild.retry();
-    this.scheduleSaves();
-  }
-
-  /** Partitions without a valid record whose leaves are known and count all rows, with no commit pending. */
-  private *unsaved(): IterableIterator<PartitionId> {
-    if (!this.wasBuilt) return;
-    const { perPartition } = this.leaves;
-    for (const [placement, partitions] of this.records.entries()) {
-      for (const [partition, { isValid, pendingRows }] of partitions.entries()) {
-        const first = partition * perPartition;
-        if (isValid || pendingRows > 0) continue;
-        if (this.treeRebuild.isKnown({ placement, first, end: first + perPartition }, EVERY_PARTITION))
-          yield { placement, partition };
-      }
-    }
-  }
-
-  /** The record to store for a partition. From now on the next write deletes it, even before it is durable. */
-  private recordToSave({ placement, partition }: PartitionId): Write {
-    Object.assign(this.recordStateOf(placement, partition), { mayExist: true, isValid: true });
-    const isEmpty = countOf(this.leaves.root(placement, partition)) === 0;
-    return putTree(placement, partition, this.shape, isEmpty ? undefined : this.leaves.leavesOf(placement, partition));
+    this.cancel = this.world.clock.after(this.limits.treeNoteIntervalMs, () => {
+      this.saved.saveAll();
+      this.treeRebuild.retry();
+      this.scheduleSaves();
+    });
   }
 
   private warnOfDamage(): void {
@@ -493,9 +261,5 @@ export class Merkle {
       "some records of the store cannot be read: they are repaired from the other replicas. If this message comes again at the next start, stop this node, move its folder away and start it: it rebuilds from its peers",
       { leaves: this.treeRebuild.unreadableLeaves },
     );
-  }
-
-  private recordStateOf(placement: number, partition: number): RecordState {
-    return this.records[placement]?.[partition] as RecordState;
   }
 }

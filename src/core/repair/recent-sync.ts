@@ -1,0 +1,162 @@
+/**
+ * The repair of large leaves by their last writes, on both sides of a sync.
+ *
+ * A leaf of a large store has thousands of rows, and both replicas would read them all to find the one that differs.
+ * But what a replica has missed is nearly always what the other has written last (core/replica/merkle/recent-keys.ts).
+ * So they compare the last key of each, then the last two, four and so on, until the sums of the leaf agree.
+ *
+ * This only saves work. A block whose sums still differ is compared like any other.
+ */
+
+import type { NodeId } from "../ports.js";
+import { isLargeLeaf, RECENT_PER_LEAF_MAX } from "../replica/merkle/recent-keys.js";
+import type { BlockAnswer, BlockSum, MessageOf, Refused, SummedBlock, SyncScope, TokenBlock } from "../rpc/messages.js";
+import {
+  type BlockListing,
+  Blocks,
+  boundsOf,
+  differenceOf,
+  isBlock,
+  isSame,
+  type Listing,
+  PARTS,
+  type SyncParts,
+} from "./blocks.js";
+import { partitionsIn } from "./sync-scope.js";
+import type { Transfer, TransferHost } from "./transfer.js";
+
+const WORD_BITS = 32;
+/** To look up one key costs about as much as to read so many rows in their order. */
+const KEY_COST_ROWS = 8;
+
+type RecentReply = MessageOf<"sync-recent-reply">;
+
+/** What the repair needs from its `SyncSession` (exchange.ts). */
+export interface RecentSyncHost {
+  readonly blocks: Blocks;
+  readonly transfer: Transfer;
+  readonly scope: SyncScope | undefined;
+  readonly call: TransferHost["call"];
+  /** Queues the rows that differ between two listings. */
+  compareRows(block: SummedBlock, ours: BlockListing, theirs: Listing): void;
+  /** The peer's answer makes no sense, so the session ends. */
+  onBroken(): void;
+  /** Called at the end with the blocks whose sums agree. */
+  onEnd(equal: ReadonlySet<SummedBlock>): void;
+}
+
+/** A block that still differs. */
+interface OpenBlock {
+  readonly block: SummedBlock;
+  /** The words of the keys that have been compared. */
+  readonly tried: Set<number>;
+  /** A young row differs. A sync leaves it alone, so no further key would make the sums agree. */
+  hasYoung: boolean;
+}
+
+/** The tokens that begin with one word, as a block that the peer lists whatever its sum. */
+interface Guess {
+  readonly within: OpenBlock;
+  readonly block: SummedBlock;
+}
+
+/** Whether a block has many rows, which would have to be read because its parts have no sums in memory. */
+export function isWorthGuessing({ merkle, limits }: SyncParts, placement: number, block: SummedBlock): boolean {
+  const stretch = merkle.leaves.stretchOf(placement, block);
+  if (stretch === undefined || stretch.end - stretch.first >= PARTS) return false;
+  return block.rest === undefined && isLargeLeaf(block.count / (stretch.end - stretch.first), limits);
+}
+
+export function answerRecent(parts: SyncParts, from: NodeId, request: MessageOf<"sync-recent">): RecentReply | Refused {
+  const { placement, blocks, depth, scope } = request;
+  const isValid = placement < parts.ring.placements && blocks.every((block) => isBlock(placement, block));
+  if (!isValid || blocks.length > parts.limits.syncBlocksMax) return { kind: "refused", reason: "malformed" };
+  const own = new Blocks(parts, partitionsIn(parts.ring, from, scope));
+  const answers = blocks.map((block) => ({
+    sum: own.sumOf(placement, block),
+    words: lastWordsIn(parts, placement, block, depth),
+  }));
+  return { kind: "sync-recent-reply", answers };
+}
+
+function lastWordsIn({ merkle }: SyncParts, placement: number, block: TokenBlock, depth: number): number[] {
+  const stretch = merkle.leaves.stretchOf(placement, block);
+  return stretch === undefined || stretch.end - stretch.first > PARTS ? [] : merkle.recentKeys.lastIn(stretch, depth);
+}
+
+export class RecentSync {
+  private open: OpenBlock[];
+  private readonly equal = new Set<SummedBlock>();
+  private readonly guesses: Guess[] = [];
+  private depth = 1;
+
+  constructor(
+    private readonly parts: SyncParts,
+    private readonly placement: number,
+    blocks: readonly SummedBlock[],
+    private readonly host: RecentSyncHost,
+  ) {
+    this.open = blocks.map((block) => ({ block, tried: new Set(), hasYoung: false }));
+  }
+
+  /** Asks for the sums of the open blocks, and for their last keys. */
+  ask(): void {
+    const { placement, depth, host } = this;
+    if (this.open.length === 0) return host.onEnd(this.equal);
+    const blocks = this.open.map(({ block }) => block);
+    host.call({ kind: "sync-recent", placement, blocks, depth, scope: host.scope }, ({ answers }) => {
+      if (answers.length !== blocks.length) return host.onBroken();
+      this.open = this.open.filter((open, index) => this.guess(open, answers[index] as (typeof answers)[number]));
+      this.depth *= 2;
+      this.compareGuesses();
+    });
+  }
+
+  /** Queues the keys of a block that have not been tried. Returns false if the block is equal, or is given up. */
+  private guess(open: OpenBlock, { sum: theirs, words }: RecentReply["answers"][number]): boolean {
+    const { parts, placement, depth } = this;
+    const { block, tried } = open;
+    if (theirs === undefined) return false;
+    const ours = this.host.blocks.sumOf(placement, block) as BlockSum;
+    if (isSame(ours, theirs)) {
+      this.equal.add(block);
+      return false;
+    }
+    const keysNeeded = tried.size + Math.abs(ours.count - theirs.count);
+    if (open.hasYoung || depth > RECENT_PER_LEAF_MAX || keysNeeded * KEY_COST_ROWS > ours.count) return false;
+    const all = [...words, ...lastWordsIn(parts, placement, block, depth)];
+    for (const word of all) {
+      if (tried.has(word)) continue;
+      tried.add(word);
+      const tokens = { from: BigInt(word) << BigInt(WORD_BITS), bits: WORD_BITS };
+      this.guesses.push({ within: open, block: { ...ours, ...tokens, rest: boundsOf(placement, tokens).from } });
+    }
+    return all.length > 0;
+  }
+
+  private compareGuesses(): void {
+    const { placement, host, guesses } = this;
+    const { syncBatchRowsMax, syncBlocksMax } = this.parts.limits;
+    if (guesses.length === 0) return host.transfer.run(() => this.ask());
+    if (host.transfer.waiting >= syncBatchRowsMax) return host.transfer.run(() => this.compareGuesses());
+    const blocks = guesses.slice(0, syncBlocksMax).map(({ block }) => block);
+    host.call({ kind: "sync-blocks", placement, blocks, scope: host.scope }, ({ answers }) => {
+      if (answers.length === 0 || answers.length > blocks.length) host.onBroken();
+      else this.takeAnswers(answers, 0);
+    });
+  }
+
+  /** Compares the answers from `index` on with this node's rows. */
+  private takeAnswers(answers: readonly BlockAnswer[], index: number): void {
+    const theirs = answers[index];
+    if (theirs === undefined) return this.compareGuesses();
+    const { within, block } = this.guesses.shift() as Guess;
+    if (theirs.kind !== "rows") return this.takeAnswers(answers, index + 1);
+    this.host.blocks.list(boundsOf(this.placement, block), (ours) => {
+      const difference = differenceOf(ours, theirs);
+      within.hasYoung ||= [...difference.ours, ...difference.theirs].some(({ young }) => young);
+      this.host.compareRows(block, ours, theirs);
+      this.takeAnswers(answers, index + 1);
+    });
+  }
+}
