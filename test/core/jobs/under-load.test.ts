@@ -56,6 +56,7 @@ test("every job completes a pass on an overloaded node", () => {
     cluster.put(key, 1, { bucket: "row of register", sort: utf8("cell"), level: "ALL" });
   }
   cluster.crash("n1");
+  cluster.losePower("n1", 0);
   cluster.start("n1");
   overload(cluster);
   cluster.alter({ kind: "drop-index", bucket: BUCKET, name: "dropped" });
