@@ -247,6 +247,8 @@ class ListPath {
       if (page.next !== undefined) break;
     }
     this.adjustWidth(found, taken);
+    // The pages behind one that is cut were read in vain, and would be again in a wave of the same width.
+    if (outcomes.some((outcome) => outcome.ok && outcome.page.next !== undefined)) this.width = Math.max(1, taken);
     const last = candidates[this.wanted - 1];
     if (last === undefined) this.resolve(candidates, cursor, failure);
     else this.resolve(candidates.slice(0, this.wanted), positionAfter(last.row), undefined);

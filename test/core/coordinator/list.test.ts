@@ -255,6 +255,22 @@ test("a bucket with a few keys among thousands of other buckets' keys gets short
   assert.ok(pages > 2 && pages < 30, `${pages} pages`);
 });
 
+test("a listing that finds nothing in long partitions reads each record at most three times", () => {
+  const cluster = clusterOf({ nodes: 1, partitions: 32, limits: { scanRowsMax: 16, reapIntervalMs: 3_600_000 } });
+  change(cluster, "n1", keysNamed(1000), "b", { kind: "delete" });
+  cluster.run(1000);
+  const storage = cluster.storage("n1");
+  const scan = storage.scan.bind(storage);
+  let records = 0;
+  storage.scan = (...bounds) => {
+    const found = scan(...bounds);
+    records += found.length;
+    return found;
+  };
+  assert.deepEqual(listAll(cluster, "n1"), []);
+  assert.ok(records >= 1000 && records <= 3000, `${records} records`);
+});
+
 test("no turn of a listing reads more rows than one scan may, even if one node owns everything", () => {
   const scanRowsMax = 32;
   const cluster = clusterOf({ nodes: 1, partitions: 64, limits: { scanRowsMax } });
