@@ -16,6 +16,7 @@ import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
 import type { CheckCounts } from "./checkers/checks.js";
 import { ClearChecker } from "./checkers/clears.js";
 import { ClusterLogChecker } from "./checkers/cluster-log.js";
+import { missingEntry, unlistedKey } from "./checkers/listings.js";
 import { Owners } from "./checkers/owners.js";
 import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
@@ -70,6 +71,8 @@ const CONVERGE_STEP_MS = 250;
 const CHECKS_MAX = 1000;
 /** Memory limits are checked once in so many steps. */
 const BOUNDS_EVERY = 16;
+/** A check that reads all disks is made only once in so many steps. */
+const DISKS_EVERY = 256;
 /** The time for a change of the layout to end. A replica waits for a minute before it agrees with a new disk. */
 const CHANGE_MS_MAX = 180_000;
 /** The time for all nodes to build or check an index, once their rows are equal. */
@@ -198,7 +201,10 @@ class Simulation {
     for (const [index, step] of script.steps.entries()) {
       cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));
       this.apply(step);
-      const wrong = this.checker.violations[0] ?? (index % BOUNDS_EVERY === 0 ? this.overBound() : undefined);
+      const wrong =
+        this.checker.violations[0] ??
+        (index % BOUNDS_EVERY === 0 ? this.overBound() : undefined) ??
+        (index % DISKS_EVERY === 0 ? missingEntry(cluster, this.checker.checks) : undefined);
       if (wrong !== undefined) return wrong;
     }
     return undefined;
@@ -369,7 +375,8 @@ class Simulation {
     const whyUnfinished = () => this.agreedClients?.whyUnfinished(LAST_DEADLINE_MS);
     const unfinished = this.failureAfter(cluster.clock.nowMs(), AGREED_MS_MAX + forgetMs, whyUnfinished);
     const wrongMirror = this.wrongMirror();
-    return this.checker.violations[0] ?? wrongIndex ?? unfinished ?? wrongMirror ?? this.overBound();
+    const failure = this.checker.violations[0] ?? wrongIndex ?? unfinished ?? wrongMirror ?? this.overBound();
+    return failure ?? missingEntry(cluster, this.checker.checks) ?? unlistedKey(cluster, this.checker.checks);
   }
 
   /** Waits until the mirror of each feed has what reads find. Returns the difference that stays, if any. */

@@ -27,6 +27,7 @@ export const JOB_NAMES = [
   "agreement-upkeep",
   "index-walk",
   "index-drop",
+  "key-directory",
   "hand-over",
 ] as const;
 export type JobName = (typeof JOB_NAMES)[number];

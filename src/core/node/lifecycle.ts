@@ -50,6 +50,7 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     afterTrees(background.tombstoneCollection),
     afterTrees(agreement.expirySweep),
     afterTrees(background.purge),
+    afterTrees(local.directory),
     afterTrees(agreement.join),
     afterTrees(agreement.upkeep),
     afterTrees(background.moves),

@@ -56,6 +56,7 @@ import { UpdateApplier } from "../replica/apply-update.js";
 import { CellStamps } from "../replica/cell-stamps.js";
 import { CollectedRows } from "../replica/collected-rows.js";
 import { DerivedWrites } from "../replica/derived.js";
+import { KeyDirectory } from "../replica/directory.js";
 import { EntryAges } from "../replica/entry-age.js";
 import { type HintListener, HintStore } from "../replica/hints.js";
 import { Incarnation } from "../replica/incarnation.js";
@@ -309,7 +310,10 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
   const replica = new Replica(shared, replicaListenerIn(node));
   const stampRefusal = () => peers().skew.stampRefusal;
   const updateApplier = new UpdateApplier({ ...shared, replica, stampRefusal, isConfirmed });
-  const pages = new KeyScanner(shared, (row) => replica.onDamaged(row));
+  const onDisorder = (): void => all().background.storeRebuild.begin();
+  const directory = new KeyDirectory({ ...shared, jobs: node.jobs, onDisorder });
+  node.derived.add(directory);
+  const pages = new KeyScanner(shared, directory, (row) => replica.onDamaged(row));
   const ranges = new RangeReader(shared, (row) => replica.onDamaged(row));
   const acceptor = new Acceptor({ ...shared, replica, isAdmitted: () => acceptorStatus.isAdmitted, isConfirmed });
   const tombstones = new Tombstones(shared, acceptor, incarnation.horizon);
@@ -322,6 +326,7 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
     replica,
     updateApplier,
     acceptor,
+    directory,
     pages,
     ranges,
     marks,
@@ -354,7 +359,7 @@ function openNetwork({ node, incarnation }: Pick<Opened, "node" | "incarnation">
   const { hybridClock, bootstrap, emptyDisk, lostData, horizon } = incarnation;
   const lag = new EventLoopLag(world.clock);
   const shedder = new LoadShedder(lag, limits, world.meter);
-  const diskQueue = new DiskQueue(world.storage, limits, firstScanOf);
+  const diskQueue = new DiskQueue(world.storage, limits, firstScanOf, (scan) => all().local.pages.readsOf(scan));
   const rpc = new Rpc(self, turn, ring, {
     waitForDisk: (request, onDone) => diskQueue.wait(request, onDone),
     refusal: (request, remainingMs) => shedder.refusal(request, remainingMs),
@@ -455,7 +460,7 @@ function openRepair(opened: Opened) {
   const storeRebuild = new StoreRebuild(shared);
   node.turn.onDamagedCommit(() => storeRebuild.begin("a page cannot be written"));
   const rowRepair = new RowRepair(shared);
-  const scrub = new Scrub(shared);
+  const scrub = new Scrub({ ...shared, onScrubbed: (rows) => opened.local.directory.upkeep.onScrubbed(rows) });
   const checkIndexes: IndexParts["upkeep"]["run"] = (order, onEnd) => all().indexes.upkeep.run(order, onEnd);
   const repair = new Repair({ ...shared, antiEntropy, scrub, rowRepair, checkIndexes }, others);
   const collection = openCollection({

@@ -44,6 +44,8 @@ type ScrubParts = Pick<
 > & {
   readonly hybridClock: Pick<HybridClock, "renewKeepingReadiness" | "isUnchecked" | "isCopyOfRunning">;
   readonly onDamaged: (row: Uint8Array) => void;
+  /** Called with the rows of each step, unless the walk repairs nothing. */
+  readonly onScrubbed: (rows: readonly Row[]) => void;
   /** Rows are missing here: sync with the peers at once. */
   readonly onMissing: () => void;
   /** Whether a peer has said since the start what it remembers of this store, so that the store is no old copy. */
@@ -231,6 +233,7 @@ export class Scrub implements Job {
     this.pass.rows += rows.length;
     meter.count("murmur_scrubbed_rows_total", {}, rows.length);
     this.checkRows(rows);
+    if (!this.pass.isCheck) this.parts.onScrubbed(rows);
     this.skipSound();
     step.count(rows.length);
     const isAtEnd = slice.next === undefined;

@@ -8,7 +8,7 @@ import type { Cancel, Read, Storage } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
 import type { MessageOf, Refused, Request } from "../rpc/messages.js";
 import { agreementKeyOf } from "./acceptor.js";
-import { ALL_ROWS, isRow } from "./rows.js";
+import { isRow } from "./rows.js";
 
 /** Calls `schedule`, which sets a timer for a turn of background work, as soon as that turn will find `read` cached. */
 export function whenCached(storage: Pick<Storage, "readAhead">, read: Read, schedule: () => Cancel): Cancel {
@@ -35,13 +35,15 @@ export class DiskQueue {
     private readonly limits: Limits,
     /** What the query of an index reads first. */
     private readonly firstScanOf: (request: MessageOf<"find">, rowsMax: number) => Read,
+    /** What a listing reads. */
+    private readonly readsOfScan: (request: MessageOf<"scan">) => readonly Read[],
   ) {}
 
   /** See `RpcHost.waitForDisk`. */
   wait(request: Request, onDone: (refusal?: Refused["reason"]) => void): boolean {
     const { storage, limits } = this;
     if (storage.isSlow?.() !== true) return false;
-    const reads = request.kind === "find" ? [this.firstScanOf(request, limits.scanRowsMax)] : readsOf(request, limits);
+    const reads = this.readsOf(request);
     const bytes = bytesOf(request);
     const isFull =
       this.pendingReads >= limits.diskReadsPendingMax ||
@@ -50,15 +52,22 @@ export class DiskQueue {
       onDone("overloaded");
       return true;
     }
+    // A page counts once however scattered its rows are, so that a few listings do not have other requests refused.
+    const count = request.kind === "scan" ? request.positions.length : reads.length;
     const isWaiting = storage.readAhead?.(reads, () => {
-      this.pendingReads -= reads.length;
+      this.pendingReads -= count;
       this.pendingBytes -= bytes;
       onDone();
     });
     if (isWaiting !== true) return false;
-    this.pendingReads += reads.length;
+    this.pendingReads += count;
     this.pendingBytes += bytes;
     return true;
+  }
+
+  private readsOf(request: Request): readonly Read[] {
+    if (request.kind === "find") return [this.firstScanOf(request, this.limits.scanRowsMax)];
+    return request.kind === "scan" ? this.readsOfScan(request) : readsOf(request, this.limits);
   }
 }
 
@@ -69,7 +78,7 @@ function bytesOf(request: Request): number {
 }
 
 /** What a request will read, more or less. A write reads the row that it replaces. */
-function readsOf(request: Request, { scanRowsMax, scanBytesMax, rangeBytesMax }: Limits): readonly Read[] {
+function readsOf(request: Request, { scanRowsMax, rangeBytesMax }: Limits): readonly Read[] {
   const rowsOf = (items: readonly { readonly row: Uint8Array }[]) => items.map(({ row }) => row);
   const withRecords = (rows: readonly Uint8Array[]) => [...rows, ...rows.filter(isRow).map(agreementKeyOf)];
   /** The rows that one page may read. The pages of one message share their limits. */
@@ -93,10 +102,6 @@ function readsOf(request: Request, { scanRowsMax, scanBytesMax, rangeBytesMax }:
       const rowsMax = shareOf(request.cellsMax, request.spans.length);
       const order = request.kind === "range" ? "ascending" : "descending";
       return request.spans.map(({ from, to }) => ({ from, to, rowsMax, bytesMax: rangeBytesMax, order }));
-    }
-    case "scan": {
-      const rowsMax = shareOf(request.keysMax, request.positions.length);
-      return request.positions.map((from) => ({ from, to: ALL_ROWS.to, rowsMax, bytesMax: scanBytesMax }));
     }
     default:
       return [];

@@ -24,8 +24,8 @@ import { unlessDamaged } from "./damage.js";
 
 /**
  * The first byte of every storage key: the node's own records, its rows, hints for other nodes, hash trees, what it
- * has promised and accepted in agreements, its votes in the cluster log, the entries of feeds and of indexes, and the
- * schedule of tombstone collection.
+ * has promised and accepted in agreements, its votes in the cluster log, the entries of feeds and of indexes, the
+ * schedule of tombstone collection, and the key directory.
  */
 export const SPACE = {
   self: 0,
@@ -37,7 +37,8 @@ export const SPACE = {
   journals: 6,
   indexes: 7,
   schedule: 8,
-  treeChanges: 11,
+  treeChanges: 9,
+  directory: 10,
 } as const;
 
 /** The storage keys of all rows; `to` is the first key behind them. */

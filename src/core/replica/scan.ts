@@ -9,10 +9,11 @@ import { isDue } from "../crdt/agreed-expiry.js";
 import type { ClearMark } from "../crdt/clear-mark.js";
 import { type Cell, encodeCells } from "../crdt/row.js";
 import { strippedIfExpired } from "../crdt/stripped.js";
-import { type Row, StorageDamage } from "../ports.js";
+import { type Read, type Row, StorageDamage } from "../ports.js";
 import type { Range, RangePage, RangeReply, Scan, ScannedKey, ScanPage, Span } from "../rpc/messages.js";
 import { agreementKeyOf, rowOfAgreementKey } from "./acceptor.js";
 import { isUnusable } from "./damage.js";
+import type { KeyDirectory } from "./directory.js";
 import { markRowOf, type StoredMark } from "./marks.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaParts } from "./replica.js";
@@ -49,8 +50,9 @@ const NOT_MINE: ScanPage = { isReady: false, keys: [], next: undefined, rowsSeen
 /**
  * Lists which keys of a bucket exist in a partition, from a position on.
  *
- * Rows are in the order of their tokens, with all buckets of a placement mixed. So a page is limited by the rows read,
- * not only by the keys found, and says where to go on even if it found none.
+ * Rows are in the order of their tokens, with all buckets of a placement mixed. The key directory says where those of
+ * a small bucket lie; otherwise all are read. So a page is limited by the rows read, not only by the keys found, and says
+ * where to go on even if it found none.
  *
  * Keys without a value are left out. If one replica has a tombstone and another one a value, their pages differ, and
  * the coordinator reads the key.
@@ -58,6 +60,7 @@ const NOT_MINE: ScanPage = { isReady: false, keys: [], next: undefined, rowsSeen
 export class KeyScanner {
   constructor(
     private readonly parts: ReplicaParts,
+    private readonly directory: KeyDirectory,
     /** Called for each damaged row; see core/repair/row-repair.ts. */
     private readonly onDamaged: (row: Uint8Array) => void,
   ) {}
@@ -76,6 +79,22 @@ export class KeyScanner {
     return pages;
   }
 
+  /** What a scan will read, more or less. The entries of the directory lie together, so they are not waited for. */
+  readsOf({ bucket, keysMax, positions }: Scan): Read[] {
+    const { scanRowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    const rowsMax = Math.max(1, Math.min(keysMax, Math.ceil(scanRowsMax / positions.length)));
+    return positions.flatMap((position) => {
+      const reads: Read[] = [];
+      if (!this.isReadyFor(position)) return reads;
+      const end = this.endOfPartition(position);
+      for (const { from, to } of this.directory.spans(bucket, position, end, rowsMax)) {
+        reads.push({ from, to, rowsMax: to === end ? rowsMax : 1, bytesMax });
+        if (reads.length === rowsMax) break;
+      }
+      return reads;
+    });
+  }
+
   private page(bucket: string, keysMax: number, position: Uint8Array, allowance: Allowance): ScanPage {
     if (!this.isReadyFor(position)) return NOT_MINE;
     try {
@@ -90,30 +109,47 @@ export class KeyScanner {
   }
 
   private readPage(bucket: string, keysMax: number, position: Uint8Array, allowance: Allowance): ScanPage {
-    const { storage } = this.parts.world;
     const end = this.endOfPartition(position);
     const keys: ScannedKey[] = [];
-    let from: Uint8Array | undefined = position;
-    let rowsSeen = 0;
-    let rowsWanted = keysMax;
+    const allowed = allowance.rows;
+    const entriesMax = Math.min(allowed, Math.max(SCAN_ROWS_MIN, keysMax));
+    let next: Uint8Array | undefined;
+    for (const span of this.directory.spans(bucket, position, end, entriesMax)) {
+      const rowsLeft = allowance.rows;
+      next = this.readSpan(bucket, keysMax, span, keys, allowance);
+      if (next !== undefined) break;
+      const isWholeEntry = span.from !== position && span.to !== end;
+      if (!isWholeEntry || allowance.rows < rowsLeft) continue;
+      allowance.rows--;
+      this.directory.onEmpty(span.from);
+    }
+    if (next !== undefined && compareBytes(next, end) >= 0) next = undefined;
+    return { isReady: true, keys, next, rowsSeen: allowed - allowance.rows };
+  }
+
+  /** Adds the keys of a span to `keys`. Returns where to go on if a limit was reached, and otherwise undefined. */
+  private readSpan(
+    bucket: string,
+    keysMax: number,
+    span: Span,
+    keys: ScannedKey[],
+    allowance: Allowance,
+  ): Uint8Array | undefined {
+    let from: Uint8Array | undefined = span.from;
+    let rowsWanted = keysMax - keys.length;
     while (from !== undefined && keys.length < keysMax && allowance.rows > 0 && allowance.bytes > 0) {
       const rowsMax = Math.min(allowance.rows, Math.max(SCAN_ROWS_MIN, rowsWanted));
-      const rows = storage.scan(from, end, rowsMax, allowance.bytes);
+      const rows = this.parts.world.storage.scan(from, span.to, rowsMax, allowance.bytes);
       const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
       const isAll = rows.length < rowsMax && bytes < allowance.bytes;
       allowance.rows -= rows.length;
       allowance.bytes -= bytes;
-      rowsSeen += rows.length;
       rowsWanted = 2 * rowsMax;
+      this.directory.upkeep.onListed(bucket, rows);
       from = this.take(bucket, keysMax, rows, keys);
       if (isAll && keys.length < keysMax) from = undefined;
     }
-    return {
-      isReady: true,
-      keys,
-      next: from === undefined || compareBytes(from, end) >= 0 ? undefined : from,
-      rowsSeen,
-    };
+    return from;
   }
 
   /**

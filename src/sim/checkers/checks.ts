@@ -40,6 +40,8 @@ export const CHECKS = {
   indexItems: "indexes: items match and are in order",
   indexKeys: "indexes: a query has each matching key",
   indexEntries: "indexes: the entries are those of the rows",
+  directory: "listings: the key directory has the entry of each row",
+  listedKeys: "listings: in the end each key with a value is listed",
   feedOrder: "feeds: a key never goes back",
   feedWatermark: "feeds: all from before the watermark has come",
   feedCursor: "feeds: a cursor stays valid",

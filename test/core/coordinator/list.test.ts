@@ -9,6 +9,7 @@ import type { ListOutcome, ListPosition } from "../../../src/core/coordinator/li
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
+import { SPACE } from "../../../src/core/replica/rows.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
@@ -242,9 +243,10 @@ test("with too few owners an empty page fails as a read would, and a page with k
   assert.deepEqual(listed, inTokenOrder(keys).slice(0, listed.length));
 });
 
-test("a bucket with a few keys among thousands of other buckets' keys gets short pages, and comes to an end", () => {
+test("a bucket with a few keys among thousands of deleted ones gets short pages, and comes to an end", () => {
   const cluster = clusterOf({ partitions: 64, limits: { listRowsMax: 1024, scanRowsMax: 64 } });
-  for (let round = 0; round < 4; round++) put(cluster, "n1", keysNamed(1000, `other ${round}`), "crowd");
+  for (let round = 0; round < 4; round++)
+    change(cluster, "n1", keysNamed(1000, `gone ${round}`), "b", { kind: "delete" });
   const keys = keysNamed(3);
   put(cluster, "n1", keys);
   let pages = 0;
@@ -264,7 +266,7 @@ test("a listing that finds nothing in long partitions reads each record at most 
   let records = 0;
   storage.scan = (...bounds) => {
     const found = scan(...bounds);
-    records += found.length;
+    if (bounds[0][0] === SPACE.rows) records += found.length;
     return found;
   };
   assert.deepEqual(listAll(cluster, "n1"), []);
@@ -281,7 +283,7 @@ test("no turn of a listing reads more rows than one scan may, even if one node o
   let rows = 0;
   storage.scan = (...bounds) => {
     const found = scan(...bounds);
-    rows += found.length;
+    if (bounds[0][0] === SPACE.rows) rows += found.length;
     return found;
   };
   let outcome: ListOutcome | undefined;

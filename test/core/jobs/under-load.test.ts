@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { JOB_NAMES, type JobName } from "../../../src/core/jobs/job.js";
 import type { Clock } from "../../../src/core/ports.js";
-import { ALL_ROWS, sortOfRow } from "../../../src/core/replica/rows.js";
+import { ALL_ROWS, ownKey, SPACE, sortOfRow } from "../../../src/core/replica/rows.js";
 import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { BUCKET, IndexedCluster, putOf } from "../indexed-cluster.js";
@@ -53,10 +53,14 @@ test("every job completes a pass on an overloaded node", () => {
   const keys = ["a", "b", "c", "d", "e"];
   for (const key of keys) {
     cluster.put(key, 1, { bucket: "locks" });
+    for (const n of [1, 2, 3, 4])
+      cluster.put(`${key}${n}`, 1, { bucket: "locks", expiresAtMs: Math.floor(cluster.clock.wallMs()) + 10_000 });
     cluster.put(key, 1, { bucket: "row of register", sort: utf8("cell"), level: "ALL" });
   }
   cluster.crash("n1");
   cluster.losePower("n1", 0);
+  cluster.disk("n1").damage(Uint8Array.of(SPACE.directory));
+  cluster.disk("n1").damage(ownKey("collection"));
   cluster.start("n1");
   overload(cluster);
   cluster.alter({ kind: "drop-index", bucket: BUCKET, name: "dropped" });

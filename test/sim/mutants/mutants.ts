@@ -4,6 +4,7 @@ import { AGREEMENT_MUTANTS } from "./agreement-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
 import { DEAD_VALUE_MUTANTS } from "./dead-value-mutants.js";
+import { DIRECTORY_MUTANTS } from "./directory-mutants.js";
 import { EXPIRY_MUTANTS } from "./expiry-mutants.js";
 import { FEED_MUTANTS } from "./feed-mutants.js";
 import { HOLD_MUTANTS } from "./hold-mutants.js";
@@ -38,6 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MINTING_MUTANTS,
   ...INDEX_MUTANTS,
   ...DIRECTED_INDEX_MUTANTS,
+  ...DIRECTORY_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...DIRECTED_TRANSACTION_MUTANTS,
   ...AGREEMENT_MUTANTS,

@@ -1,0 +1,318 @@
+/**
+ * Decides which buckets are in the key directory (directory.ts), and adds or deletes their entries accordingly.
+ *
+ * Each node decides alone. All buckets are in it from their first row on, except the *large* ones: they have so many of
+ * their placement's rows that a listing gains little, so their writes pay nothing. A large bucket returns when listings
+ * find it sparse. Only the steps of this job change the coverage, and a change holds once it is durable.
+ */
+
+import { equalBytes, wordAt } from "../../util/bytes.js";
+import type { Limits } from "../config/limits.js";
+import { blocked, busy, done, idle, type Job, type Step, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
+import type { JobRun, JobRunner } from "../jobs/runner.js";
+import { type Read, type Row, StorageDamage, type World, type Write } from "../ports.js";
+import type { Span } from "../rpc/messages.js";
+import { unlessDamaged } from "./damage.js";
+import {
+  ALL_ENTRIES,
+  type Build,
+  type Coverage,
+  entriesOfBucket,
+  entryOf,
+  isBeingBuilt,
+  putCoverage,
+  putEntry,
+  readCoverage,
+  rowsOfEntry,
+} from "./directory-records.js";
+import type { HybridClock } from "./hybrid-clock.js";
+import { countOf } from "./merkle/leaves.js";
+import type { Merkle } from "./merkle/tree.js";
+import type { Owners } from "./readiness.js";
+import {
+  ALL_ROWS,
+  bucketOfRow,
+  isRow,
+  isSoundRecord,
+  placementOfRow,
+  positionAfter,
+  SPACE,
+  TOKEN_OFFSET,
+} from "./rows.js";
+import { shareOfWalk } from "./slice.js";
+
+export interface DirectoryParts {
+  readonly world: World;
+  readonly limits: Limits;
+  readonly owners: Owners;
+  readonly merkle: Merkle;
+  readonly hybridClock: HybridClock;
+  readonly jobs: JobRunner;
+  /** Called when the disk returns entries out of order. */
+  readonly onDisorder: () => void;
+}
+
+/** A large bucket has the keys of so many scans, and a key for every `LARGE_RATIO` rows of its placement. */
+const LARGE_SCANS = 10;
+const LARGE_RATIO = 16;
+/** A bucket is sparse if listings have read `LARGE_SCANS` scans, and less than one row in so many was its own. */
+const SPARSE_RATIO = 2 * LARGE_RATIO;
+/** A bucket's size is estimated from so many entries, once in so many new ones. */
+const SAMPLE_ENTRIES_MAX = 256;
+
+export class DirectoryUpkeep implements Job {
+  readonly name = "key-directory";
+  readonly priority = "yielding";
+  private readonly job: JobRun;
+  private coverage: Coverage;
+  /** Whether commits may be pending that were made under another list of large buckets. Scans do not show them yet. */
+  private hasEarlierCommits = false;
+  /** The large buckets that may still have entries. */
+  private undropped: string[];
+  /** The bucket whose size is estimated next. */
+  private growing: string | undefined;
+  /** How many rows the listings of each large bucket have read lately, and how many of those were its own. */
+  private readonly listed = new Map<string, { read: number; own: number }>();
+  private readonly sparse = new Set<string>();
+  /** Whether damage was found for which no build is stored yet. */
+  private isDamaged = false;
+
+  constructor(private readonly parts: DirectoryParts) {
+    this.coverage = readCoverage(parts.world.storage);
+    this.undropped = [...this.coverage.large];
+    this.job = parts.jobs.add(this);
+  }
+
+  start(): void {
+    this.job.start();
+  }
+
+  isLarge(bucket: string): boolean {
+    return this.coverage.large.includes(bucket);
+  }
+
+  /** Whether each durable row of the bucket has its entry. */
+  isComplete(bucket: string): boolean {
+    if (this.isTrusted) return !this.isLarge(bucket) && !isBeingBuilt(this.coverage, bucket);
+    this.job.wake();
+    return false;
+  }
+
+  /** Returns the write of a row's new entry. */
+  add(row: Uint8Array): Write {
+    // Tokens are random, so no bucket needs a counter.
+    if (wordAt(row, TOKEN_OFFSET + 4) % this.sampleSize === 0) {
+      this.growing = bucketOfRow(row);
+      this.job.wake();
+    }
+    return putEntry(entryOf(row));
+  }
+
+  /** A listing of the bucket has read these rows. */
+  onListed(bucket: string, rows: readonly Row[]): void {
+    if (!this.isLarge(bucket)) return;
+    const counts = this.listed.get(bucket) ?? { read: 0, own: 0 };
+    this.listed.set(bucket, counts);
+    counts.read += rows.length;
+    for (const { key } of rows) if (bucketOfRow(key) === bucket) counts.own++;
+    if (counts.read < LARGE_SCANS * this.parts.limits.scanRowsMax) return;
+    this.listed.delete(bucket);
+    if (counts.own * SPARSE_RATIO >= counts.read) return;
+    this.sparse.add(bucket);
+    this.job.wake();
+  }
+
+  /** The scrubber has read these rows. Only this finds an entry that the disk has lost without an error. */
+  onScrubbed(rows: readonly Row[]): void {
+    if (!this.isTrusted) return this.job.wake();
+    const lacking = this.withoutEntries(rows, (bucket) => !isBeingBuilt(this.coverage, bucket));
+    if (lacking.some(({ key, value }) => isSoundRecord(key, value))) this.onDamaged();
+  }
+
+  /** An entry is damaged or missing. A damaged key may have been that of any bucket, and may hide its neighbours. */
+  onDamaged(): void {
+    this.parts.world.log.warn("the key directory is damaged: listings read all records until it is built again");
+    this.isDamaged = true;
+    this.job.wake();
+  }
+
+  shareDone(): number {
+    const { build } = this.coverage;
+    return build?.position[0] === SPACE.rows ? shareOfWalk(build.position, this.parts.owners.placements) : 0;
+  }
+
+  nextReads(): Read[] {
+    const { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.parts.limits;
+    const [dropped] = this.undropped;
+    const { build } = this.coverage;
+    if (dropped !== undefined) return [{ ...entriesOfBucket(dropped), rowsMax, bytesMax }];
+    if (build === undefined) return [];
+    const { to } = build.position[0] === SPACE.rows ? ALL_ROWS : ALL_ENTRIES;
+    return [{ from: build.position, to, rowsMax, bytesMax }];
+  }
+
+  step(step: Step): void {
+    if (!this.isTrusted) return this.buildAll(step);
+    if (this.hasEarlierCommits) {
+      return step.commit([], () => {
+        this.hasEarlierCommits = false;
+        return busy();
+      });
+    }
+    const { growing, coverage } = this;
+    this.growing = undefined;
+    if (growing !== undefined && !this.isLarge(growing) && this.seemsLarge(growing)) this.exclude(step, growing);
+    else if (this.undropped[0] !== undefined) this.dropEntries(step, this.undropped[0]);
+    else if (coverage.build === undefined) this.includeSparse(step);
+    else if (coverage.build.position[0] === SPACE.rows) this.buildNext(step, coverage.build);
+    else this.clearNext(step, coverage.build.position);
+  }
+
+  /** A copy or a rebuild of the store may have lost entries, and releases up to 0.3.0 write none. */
+  private get origin(): string {
+    return `${this.parts.hybridClock.upgradedAtUs} ${this.parts.world.storage.identity()}`;
+  }
+
+  private get isTrusted(): boolean {
+    return !this.isDamaged && this.coverage.origin === this.origin;
+  }
+
+  private get sampleSize(): number {
+    return Math.min(SAMPLE_ENTRIES_MAX, this.parts.limits.scanRowsMax);
+  }
+
+  private buildAll(step: Step): void {
+    const build: Build = { buckets: "all", position: ALL_ENTRIES.from };
+    const coverage = { origin: this.origin, large: this.coverage.large, build };
+    step.commit([putCoverage(coverage)], () => {
+      this.isDamaged = false;
+      this.coverage = coverage;
+      return busy();
+    });
+  }
+
+  private clearNext(step: Step, from: Uint8Array): void {
+    const deletes = this.deletesIn({ from, to: ALL_ENTRIES.to });
+    const last = deletes[this.parts.limits.scanRowsMax - 1];
+    step.count(deletes.length);
+    this.advance(step, deletes, { buckets: "all", position: last ? positionAfter(last.key) : ALL_ROWS.from });
+  }
+
+  /** A row that cannot be read blocks the build, because its bucket is unknown. */
+  private buildNext(step: Step, { buckets, position }: Build): void {
+    const { storage } = this.parts.world;
+    const { scanRowsMax, scanBytesMax, healRetryMs } = this.parts.limits;
+    const rows = storage.scan(position, ALL_ROWS.to, scanRowsMax, scanBytesMax);
+    // A damaged key could lead the walk past other rows, or end a scan before them.
+    const last = rows.findLast(({ key, value }) => isSoundRecord(key, value));
+    if (last === undefined && storage.scan(position, ALL_ROWS.to, 1, scanBytesMax, "descending").length > 0) {
+      return step.end(blocked(UNTIL_REPAIRED, healRetryMs));
+    }
+    const lacking = this.withoutEntries(rows, (bucket) => isBeingBuilt(this.coverage, bucket));
+    const writes = lacking.map(({ key }) => this.add(key));
+    const bytes = writes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
+    if (bytes > 0 && !storage.claimRoom(bytes)) return step.end(blocked(UNTIL_WRITABLE, healRetryMs));
+    step.count(rows.length);
+    this.advance(step, writes, last && { buckets, position: positionAfter(last.key) });
+  }
+
+  private advance(step: Step, writes: readonly Write[], build: Build | undefined): void {
+    const coverage = { ...this.coverage, build };
+    step.commit([...writes, putCoverage(coverage)], () => {
+      this.coverage = coverage;
+      return build === undefined ? done(0) : busy();
+    });
+  }
+
+  /** One row for each entry that is missing or damaged, in those buckets that are wanted and not large. */
+  private withoutEntries(rows: readonly Row[], isWanted: (bucket: string) => boolean): Row[] {
+    let previous: Uint8Array | undefined;
+    return rows.filter(({ key: row }) => {
+      const bucket = bucketOfRow(row);
+      if (this.isLarge(bucket) || !isWanted(bucket) || !isRow(row)) return false;
+      const entry = entryOf(row);
+      if (previous !== undefined && equalBytes(previous, entry)) return false;
+      previous = entry;
+      const record = unlessDamaged(() => this.parts.world.storage.latest(entry), undefined);
+      return record === undefined || !isSoundRecord(entry, record);
+    });
+  }
+
+  /**
+   * Estimates a bucket's keys from how far its first entries reach into the partitions that have rows here. So a build
+   * recognizes a large bucket after a few steps.
+   */
+  private seemsLarge(bucket: string): boolean {
+    const { world, limits, owners, merkle } = this.parts;
+    const { from, to } = entriesOfBucket(bucket);
+    const last = unlessDamaged(() => world.storage.scan(from, to, this.sampleSize), [])[this.sampleSize - 1];
+    if (last === undefined || !isSoundRecord(last.key, last.value) || !merkle.isBuilt) return false;
+    const position = rowsOfEntry(last.key).from;
+    if (placementOfRow(position) >= owners.placements) return false;
+    const reached = (wordAt(position, TOKEN_OFFSET) / 2 ** 32) * owners.partitions;
+    let rows = 0;
+    let partitions = 0;
+    let sampled = 0;
+    for (let partition = 0; partition < owners.partitions; partition++) {
+      const count = countOf(merkle.leaves.root(placementOfRow(position), partition));
+      if (count === 0) continue;
+      rows += count;
+      partitions++;
+      sampled += Math.max(0, Math.min(1, reached - partition));
+    }
+    const keys = Math.min(rows, (this.sampleSize * partitions) / sampled);
+    return keys >= LARGE_SCANS * limits.scanRowsMax && keys * LARGE_RATIO >= rows;
+  }
+
+  private exclude(step: Step, bucket: string): void {
+    let { large, build } = this.coverage;
+    if (build !== undefined && build.buckets !== "all") {
+      const buckets = build.buckets.filter((each) => each !== bucket);
+      build = buckets.length === 0 ? undefined : { ...build, buckets };
+    }
+    this.setLarge(step, [...large, bucket], build);
+  }
+
+  /** Not all of a long list of buckets can still be large, so its oldest ones return even if nobody lists them. */
+  private includeSparse(step: Step): void {
+    const { large } = this.coverage;
+    const surplus = large.length - SPARSE_RATIO * this.parts.owners.placements;
+    const buckets = large.filter((bucket, index) => index < surplus || this.sparse.has(bucket));
+    if (buckets.length === 0) return step.end(idle());
+    const others = large.filter((bucket) => !buckets.includes(bucket));
+    this.setLarge(step, others, { buckets, position: ALL_ROWS.from });
+  }
+
+  private setLarge(step: Step, large: readonly string[], build: Build | undefined): void {
+    const coverage = { origin: this.coverage.origin, large, build };
+    step.commit([putCoverage(coverage)], () => {
+      this.coverage = coverage;
+      this.hasEarlierCommits = true;
+      this.undropped = [...large];
+      this.listed.clear();
+      for (const bucket of this.sparse) if (!this.isLarge(bucket)) this.sparse.delete(bucket);
+      return busy();
+    });
+  }
+
+  private dropEntries(step: Step, bucket: string): void {
+    const deletes = this.deletesIn(entriesOfBucket(bucket));
+    step.count(deletes.length);
+    step.commit(deletes, () => {
+      if (deletes.length < this.parts.limits.scanRowsMax) this.undropped.shift();
+      return busy();
+    });
+  }
+
+  /** The deletes of the first entries of a span. Entries that cannot be read stay, until a build writes over them. */
+  private deletesIn({ from, to }: Span): Write[] {
+    const { world, limits, onDisorder } = this.parts;
+    try {
+      return world.storage.scan(from, to, limits.scanRowsMax).map(({ key }) => ({ key, value: undefined }));
+    } catch (error) {
+      if (!(error instanceof StorageDamage)) throw error;
+      if (error.isDisorder) onDisorder();
+      return [];
+    }
+  }
+}

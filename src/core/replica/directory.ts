@@ -1,0 +1,121 @@
+/**
+ * The key directory: the tokens at which each bucket has rows, so that a listing need not read those of other buckets.
+ *
+ * An entry too many costs one empty scan, but a missing one hides a key. So an entry is written in the batch of its first
+ * row, and deleted only after its last row is durably gone. Wherever entries may be missing, a listing reads all rows.
+ * directory-upkeep.ts knows where that is.
+ */
+
+import { bytesToMapKey, compareBytes } from "../../util/bytes.js";
+import type { Row, Storage, Write } from "../ports.js";
+import type { Span } from "../rpc/messages.js";
+import { unlessDamaged } from "./damage.js";
+import type { Deriver, RecordChange } from "./derived.js";
+import { entriesBetween, entryOf, rowsOfEntry } from "./directory-records.js";
+import { type DirectoryParts, DirectoryUpkeep } from "./directory-upkeep.js";
+import { bucketOfRow, isSoundRecord, placementOfRow, positionAt, TOKEN_MAX, tokenOfRow } from "./rows.js";
+
+export class KeyDirectory implements Deriver {
+  readonly upkeep: DirectoryUpkeep;
+  private readonly storage: Storage;
+  /** The entries that may have no rows left, by map key. The write of a row takes its entry out of both maps. */
+  private suspects = new Map<string, Uint8Array>();
+  /** The suspects that wait until all earlier commits are durable. */
+  private checking: Map<string, Uint8Array> | undefined;
+  private isStopped = false;
+
+  constructor(parts: DirectoryParts) {
+    this.storage = parts.world.storage;
+    this.upkeep = new DirectoryUpkeep(parts);
+  }
+
+  start(): void {
+    this.upkeep.start();
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  concerns(bucket: string): boolean {
+    return !this.upkeep.isLarge(bucket);
+  }
+
+  derive(change: RecordChange, batch: Write[]): void {
+    // Listings search the accepted states themselves.
+    if (change.isAccepted) return;
+    const { storage } = this;
+    const entry = entryOf(change.row);
+    if (change.after === undefined) {
+      this.suspects.set(bytesToMapKey(entry), entry);
+      return;
+    }
+    if (this.suspects.size > 0) this.suspects.delete(bytesToMapKey(entry));
+    this.checking?.delete(bytesToMapKey(entry));
+    // On a slow disk the row has been read ahead, and its entry has not.
+    if (storage.isSlow?.() === true && change.before() !== undefined) return;
+    if (unlessDamaged(() => storage.latest(entry), undefined) === undefined) batch.push(this.upkeep.add(change.row));
+  }
+
+  onCommitted(): void {
+    this.checkSuspects();
+  }
+
+  /**
+   * The spans that have all rows of a bucket from `position` to the end of its partition, in order. It reads
+   * `entriesMax` entries at a time. Where the directory cannot tell, the last span is all the rest.
+   */
+  *spans(bucket: string, position: Uint8Array, end: Uint8Array, entriesMax: number): Generator<Span> {
+    const { from, to } = entriesBetween(position, end);
+    const isKnown = bucketOfRow(position) === bucket && this.upkeep.isComplete(bucket);
+    let entries = isKnown ? this.soundEntries(from, to, entriesMax) : undefined;
+    let rest = position;
+    while (entries !== undefined) {
+      for (const { key } of entries) {
+        const span = rowsOfEntry(key);
+        yield compareBytes(span.from, position) < 0 ? { from: position, to: span.to } : span;
+      }
+      const last = entries[entriesMax - 1];
+      const token = last === undefined ? TOKEN_MAX : tokenOfRow(rowsOfEntry(last.key).from);
+      if (token === TOKEN_MAX) return;
+      rest = positionAt(placementOfRow(position), token + 1n, bucket);
+      entries = this.soundEntries(entryOf(rest), to, entriesMax);
+    }
+    yield { from: rest, to: end };
+  }
+
+  /** A listing has found no row at an entry. A kill or a failed commit may have left that entry behind. */
+  onEmpty(position: Uint8Array): void {
+    const entry = entryOf(position);
+    this.suspects.set(bytesToMapKey(entry), entry);
+    this.checkSuspects();
+  }
+
+  /** Returns undefined if one of the entries is damaged. */
+  private soundEntries(from: Uint8Array, to: Uint8Array, entriesMax: number): Row[] | undefined {
+    const entries = unlessDamaged(() => this.storage.scan(from, to, entriesMax), undefined);
+    if (entries?.every(({ key, value }) => isSoundRecord(key, value))) return entries;
+    this.upkeep.onDamaged();
+    return undefined;
+  }
+
+  /** Deletes the suspects that have no rows. A scan shows only durable rows, so it waits for the pending commits. */
+  private checkSuspects(): void {
+    const { storage, suspects } = this;
+    if (suspects.size === 0 || this.checking !== undefined || this.isStopped) return;
+    this.checking = suspects;
+    this.suspects = new Map();
+    storage.commit([], () => {
+      this.checking = undefined;
+      if (this.isStopped) return;
+      const deletes = [...suspects.values()].flatMap((key) => (this.hasRows(key) ? [] : { key, value: undefined }));
+      if (deletes.length > 0) storage.commit(deletes, () => {});
+      this.checkSuspects();
+    });
+  }
+
+  private hasRows(entry: Uint8Array): boolean {
+    const { from, to } = rowsOfEntry(entry);
+    return unlessDamaged(() => this.storage.scan(from, to, 1).length > 0, true);
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Checks the key directories and the listings against the rows on the disks.
+ */
+
+import type { ListPosition } from "../../core/coordinator/list.js";
+import { hasValue } from "../../core/crdt/lattice.js";
+import type { NodeId } from "../../core/ports.js";
+import { entryOf, isBeingBuilt, readCoverage } from "../../core/replica/directory-records.js";
+import { ALL_ROWS, bucketOfRow, isSoundRecord, keyOfRow, sortOfRow } from "../../core/replica/rows.js";
+import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
+import { areEqual, SIM_ROWS_MAX } from "../invariants.js";
+import type { SimCluster } from "../sim-cluster.js";
+import type { Checks } from "./checks.js";
+
+const DEADLINE_MS = 10_000;
+const PAGE_KEYS = 20;
+
+/** Which disk lacks an entry that its directory claims to have; undefined if none does. This holds at all times. */
+export function missingEntry(cluster: SimCluster, checks: Checks): string | undefined {
+  for (const node of cluster.ids) {
+    const disk = cluster.disk(node);
+    const coverage = readCoverage({ durable: (key) => disk.peek(key) });
+    if (!coverage.origin.endsWith(disk.identity())) continue;
+    checks.count("directory");
+    for (const row of disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX)) {
+      const bucket = bucketOfRow(row);
+      if (coverage.large.includes(bucket) || isBeingBuilt(coverage, bucket)) continue;
+      if (disk.holds(bytesToMapKey(entryOf(row))) || !isSoundRecord(row, disk.peek(row) ?? NO_BYTES)) continue;
+      return `the key directory of ${node} lacks the row ${Buffer.from(row).toString("hex")}`;
+    }
+  }
+  return undefined;
+}
+
+/** Which key a listing at ONE leaves out although a later read finds it. */
+export function unlistedKey(cluster: SimCluster, checks: Checks): string | undefined {
+  const node = cluster.members[0] as NodeId;
+  const how = { level: "ONE", deadlineMs: DEADLINE_MS, hedge: cluster.config.defaults.hedge } as const;
+  // A listing at ONE may lack a write that is still on its way.
+  if (!checks.count("listedKeys", !areEqual(cluster))) return undefined;
+  const disk = cluster.disk(node);
+  const rows = disk.scan(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX, Number.POSITIVE_INFINITY);
+  for (const bucket of new Set(rows.map(({ key }) => bucketOfRow(key)))) {
+    const listed = new Set<string>();
+    let after: ListPosition | undefined;
+    do {
+      const page = cluster.list(node, { ...how, bucket, after, keysMax: PAGE_KEYS });
+      if (!page.ok) return `a listing of ${bucket} fails: ${page.failure.detail}`;
+      for (const key of page.keys) listed.add(bytesToMapKey(key));
+      after = page.next;
+    } while (after !== undefined);
+    for (const { key: row, value } of rows) {
+      const key = keyOfRow(row);
+      if (bucketOfRow(row) !== bucket || listed.has(bytesToMapKey(key))) continue;
+      const read = cluster.read(node, { ...how, bucket, key, sort: sortOfRow(row), readRepair: false });
+      // The listing may have asked a replica by whose clock the value has expired.
+      const isLasting = read.ok && hasValue(read.view) && read.view.contents.some((each) => !each.expiresAtMs);
+      if (isLasting && disk.peek(row) === value) return `a listing of ${bucket} lacks the key ${bytesToMapKey(key)}`;
+    }
+  }
+  return undefined;
+}
