@@ -230,9 +230,12 @@ function listenToClients(
   server.on("clientError", (error: Error & { rawPacket?: Buffer }, socket) => {
     if (!extraConnections.takes(socket as Socket, error.rawPacket)) onParseError(edge, error, socket as Socket);
   });
-  // Node.js asks this from version 24.9 on. Before that, it lets go of each connection that asks for another protocol.
-  (server as { shouldUpgradeCallback?: FrameConnections["acceptsUpgrade"] }).shouldUpgradeCallback = (request) =>
-    frames.acceptsUpgrade(request);
+  // When this callback declines, Node.js drops the requests that came with the same packet. So it is set only where
+  // `ignoreUpgrade` cannot be relied on, which does not work on Node.js 26.
+  if (Number.parseInt(process.versions.node, 10) > 24) {
+    (server as { shouldUpgradeCallback?: FrameConnections["acceptsUpgrade"] }).shouldUpgradeCallback = (request) =>
+      frames.acceptsUpgrade(request);
+  }
   // Their number is limited by headerBytesMax. Otherwise node:http leaves out those after the first thousand, and such a
   // request would lose the length of its body.
   server.maxHeadersCount = 0;
