@@ -443,6 +443,7 @@ function sharedByRepair({ node, incarnation, local, network }: Opened) {
     isConfirmed: () => peers.isConfirmed,
     isClockCompared: () => peers.skew.isCompared,
     mayCollect: (row: Uint8Array): boolean => all().feeds.upkeep.mayCollect(row),
+    repairRow: (row: Uint8Array, onDone: () => void): void => repairByRead(all().coordinators.single, row, onDone),
     onDisorder,
     onBroken: onDisorder,
     onRebuilt: (): void => all().background.scrub.start(),
@@ -478,7 +479,6 @@ function openRepair(opened: Opened) {
     ...shared,
     others,
     doAllKeepSums: () => node.memberAbilities.lacking("folded-sums").length === 0,
-    repairRow: (row, onDone): void => repairByRead(all().coordinators.single, row, onDone),
   });
   return {
     jobs: node.jobs,

@@ -2,8 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { layoutHistoryOf } from "../../../src/core/cluster-log/layout-history.js";
-import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { changeIdOf } from "../../../src/core/coordinator/update.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
+import type { Row } from "../../../src/core/ports.js";
+import { ALL_ROWS, encodeRecord, stateOfRecord } from "../../../src/core/replica/rows.js";
 import type { SimCluster, SimClusterOptions } from "../../../src/sim/sim-cluster.js";
+import { bytesToMapKey, utf8 } from "../../../src/util/bytes.js";
 import { founded, planOf, propose, stateOf } from "../cluster-log/logged-cluster.js";
 import {
   clusterOf,
@@ -134,3 +139,42 @@ test("with clientStamps an expired value keeps its bytes until it is collected",
   cluster.run(5000);
   assert.deepEqual(areLarge(), []);
 });
+
+for (const owner of [1, 2])
+  test(`a busy counter goes on forgetting ids after only owner ${owner} has forgotten some`, () => {
+    const cluster = clusterOf({
+      seed: "floor",
+      partitions: 1,
+      bucket: { type: "counter" },
+      limits: { idKeptMs: 1000, syncIntervalMs: 3_600_000 },
+    });
+    const owners = cluster.member("n1").ring.ownersOf(0, 0);
+    const [leader, ahead] = [owners[0], owners[owner]] as [string, string];
+    const op = { kind: "add", by: 1 } as const;
+    const add = (id: number) => {
+      const request = {
+        bucket: "b",
+        key: utf8("k"),
+        op,
+        context: EMPTY_CONTEXT,
+        level: "QUORUM",
+        deadlineMs: 1000,
+      } as const;
+      assert.ok(cluster.write(leader, { ...request, id: changeIdOf(`${id}`, op) }).ok);
+      cluster.run(100);
+    };
+    const lattice = latticeNamed("counter") as AnyLattice;
+    const stored = (node: string) => cluster.disk(node).scan(ALL_ROWS.from, ALL_ROWS.to, 1, 1)[0] as Row;
+    const stateAt = (node: string) => lattice.decode(stateOfRecord(stored(node).key, stored(node).value));
+    for (let id = 0; id < 5; id++) add(id);
+    // This is what is left when the leader is killed in the middle of a collection.
+    const { key } = stored(ahead);
+    const value = encodeRecord(
+      key,
+      lattice.encode(lattice.forget(stateAt(ahead), lattice.oldestIdUs(stateAt(ahead)) ?? 0)),
+    );
+    cluster.disk(ahead).write(new Map([[bytesToMapKey(key), { key, value }]]));
+    for (let id = 5; id < 80; id++) add(id);
+    const ageMs = cluster.clock.wallMs() - (lattice.oldestIdUs(stateAt(leader)) ?? 0) / 1000;
+    assert.ok(ageMs < 4000, `the oldest id is ${ageMs} ms old`);
+  });

@@ -7,6 +7,7 @@
  */
 
 import { equalBytes, NO_BYTES } from "../../../util/bytes.js";
+import { each } from "../../../util/each.js";
 import type { Write } from "../../ports.js";
 import { unlessDamaged } from "../../replica/damage.js";
 import { entriesGoneAfterMs } from "../../replica/entry-age.js";
@@ -24,6 +25,8 @@ export interface VotesParts extends StripParts, Pick<SyncParts, "storage"> {
   readonly schedule: Schedule;
   readonly tombstones: Pick<Tombstones, "collectable">;
   readonly layoutHistory: LayoutHistory;
+  /** Reads a row from all its owners, and repairs those that are behind. */
+  readonly repairRow: (row: Uint8Array, onDone: () => void) => void;
   /** Whether the feeds allow the collection of a row's tombstone now: see journal-upkeep.ts. */
   readonly mayCollect: (row: Uint8Array) => boolean;
 }
@@ -65,7 +68,7 @@ export class Votes {
 
   /** Holds the next vote on the rows of a batch that is due. */
   onBatch({ owners }: Lane, batch: Batch, onDone: (result: VoteResult) => void): void {
-    const { storage, mayCollect } = this.parts;
+    const { storage, mayCollect, repairRow } = this.parts;
     const isFirst = batch.firstVote === undefined;
     const held: Collectable[] = [];
     const candidates: Dying[] = [];
@@ -79,7 +82,15 @@ export class Votes {
       candidates.push({ ...voted, owners, stripped: isFirst ? strippedOf(this.parts, voted, record) : undefined });
     }
     this.vote(candidates, batch, (batches) => {
-      onDone({ batches: [...batches, failed(batch, held)], writes: [], heldRows: held.length });
+      // Owners may differ in old ids for good: quorums need not ask all, and anti-entropy skips rows that keep changing.
+      const disputed = batches.flatMap(({ rows, failures }) =>
+        failures > 0 ? rows.filter(({ upToUs }) => upToUs > 0) : [],
+      );
+      const repair = ({ row }: Collectable, onRepaired: (result: undefined) => void) =>
+        repairRow(row, () => onRepaired(undefined));
+      each(disputed, repair, () =>
+        onDone({ batches: [...batches, failed(batch, held)], writes: [], heldRows: held.length }),
+      );
     });
   }
 
