@@ -75,6 +75,7 @@ export const ABILITIES = [
   "feed", // feeds of changes, and the command `alter` of the cluster log
   "fetch", // the message `sync-fetch`
   "folded-sums", // merges in which the sums of the state that has forgotten more ids count (core/crdt/idempotency.ts)
+  "further-changes", // the field `further` of an update
   "indexes", // secondary indexes
   "log", // core/rpc/log-messages.ts
   "pubsub", // core/rpc/pubsub-messages.ts

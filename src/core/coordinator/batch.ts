@@ -117,8 +117,8 @@ export interface BatchOutcome {
 
 /** Sums increments of several clients; see coalesced-increments.ts. */
 interface IncrementCoalescer {
-  /** Takes a write that can be summed, and calls `done` exactly once. Returns false for any other write. */
-  take(request: WriteRequest, done: (outcome: WriteOutcome) => void): boolean;
+  /** Takes a write that can be shared, and calls `done` exactly once. Returns false for any other write. */
+  take(request: WriteRequest, done: (outcome: WriteOutcome) => void, parts: CoordinatorParts): boolean;
 }
 
 /** The parts of a coordinator that shares messages and timers between its requests. */
@@ -194,7 +194,7 @@ class BatchRun {
       else this.onWritten(items, outcome);
     };
     if (items.length > 1) this.parts.meter.count("murmur_increments_coalesced_total", {}, items.length - 1);
-    if (this.increments?.take(request, onWritten) !== true) write(this.parts, request, onWritten);
+    if (this.increments?.take(request, onWritten, this.parts) !== true) write(this.parts, request, onWritten);
   }
 
   /** Writes each increment by itself, so that none fails because of the others. */

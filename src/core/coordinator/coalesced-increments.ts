@@ -14,15 +14,26 @@
  *   increment is written by itself, so that none fails because of another.
  * - Increments with an id or a context are never summed (`amountToSum`).
  * - The memory for waiting increments is bounded (`incrementBytesMax`). When it is full, increments are refused.
+ *
+ * Increments with ids share a write too, in any bucket, because each write reads, stores and sends all ids of its counter.
+ * They stay separate changes (`WriteRequest.further`). They wait only while another one of their counter is being written.
  */
 
 import { bytesToMapKey } from "../../util/bytes.js";
 import { ExactSum } from "../../util/exact-sum.js";
 import { timeLeftMs } from "../../util/request-time.js";
+import { isEmptyContext } from "../crdt/causal-context.js";
 import type { Cancel } from "../ports.js";
 import { amountToSum, withSharedMessages } from "./batch.js";
 import type { WriteOutcome, WriteRequest } from "./coordinator.js";
-import { type CoordinatorParts, failureBeforeSending, hereOf, locate } from "./coordinator.js";
+import {
+  type CoordinatorParts,
+  type FailureKind,
+  failureBeforeSending,
+  hereOf,
+  isAgreed,
+  locate,
+} from "./coordinator.js";
 import { planFor } from "./quorum.js";
 import { write } from "./write.js";
 
@@ -44,6 +55,7 @@ interface Increment {
 /** Increments of one key at one level. */
 interface Sum {
   readonly name: string;
+  /** Increments with ids add nothing to it. */
   readonly amount: ExactSum;
   /** When the sum is written at the latest, even if other sums of the counter are still being written. */
   goesByMs: number;
@@ -63,6 +75,12 @@ const INCREMENT_BYTES = 256;
 const WAIT_SHARE = 0.5;
 /** The number of windows that an increment may wait, if that is less. */
 const WAIT_WINDOWS_MAX = 20;
+/** The window of increments with ids. */
+const IDS_WINDOW_MS = 10;
+/** The most increments with ids in one write. An owner makes them all in one turn. */
+const IDS_MAX = 64;
+/** The refusals that a single increment of a shared write can cause. */
+const CAUSED_BY_ONE: readonly FailureKind[] = ["out-of-range", "id-reused", "too-many-ids"];
 
 export class CoalescedIncrements {
   /** Open windows by their length: a cluster file has only a few different ones. */
@@ -74,8 +92,12 @@ export class CoalescedIncrements {
 
   constructor(private readonly host: IncrementsHost) {}
 
-  /** Takes an increment that can be summed, and calls `done` exactly once. Returns false for every other write. */
-  take(request: WriteRequest, done: OnWritten): boolean {
+  /**
+   * Takes an increment that can share a write, and calls `done` exactly once. Returns false for every other write. An
+   * increment that need not wait is written with its caller's `parts`.
+   */
+  take(request: WriteRequest, done: OnWritten, parts: CoordinatorParts): boolean {
+    if (request.id !== undefined) return this.takeWithId(request, done, parts);
     const by = amountToSum(request);
     const windowMs = by === undefined ? undefined : this.host.windowMsOf(request.bucket);
     if (by === undefined || windowMs === undefined) return false;
@@ -100,6 +122,23 @@ export class CoalescedIncrements {
     this.windows.clear();
   }
 
+  private takeWithId(request: WriteRequest, done: OnWritten, parts: CoordinatorParts): boolean {
+    if (request.op.kind !== "add" || !isEmptyContext(request.context) || isAgreed(parts, request.bucket)) return false;
+    const name = sumNameOf(request);
+    const isBusy = this.underWay.has(name) || this.windows.get(IDS_WINDOW_MS)?.sums.has(name) === true;
+    if (isBusy && this.mayWait(request)) this.join(IDS_WINDOW_MS, request, 0, done);
+    else this.writeAs(name, parts, request, done);
+    return true;
+  }
+
+  private mayWait(request: WriteRequest): boolean {
+    const { parts } = this.host;
+    const { owners } = locate(parts, request);
+    return (
+      this.refusal(request) === undefined && owners.every(({ node, alive }) => !alive || parts.canMakeFurther(node))
+    );
+  }
+
   private refusal(request: WriteRequest): WriteOutcome | undefined {
     const { limits } = this.host.parts;
     if (this.isStopped) return unsent(STOPPING)(request);
@@ -119,11 +158,11 @@ export class CoalescedIncrements {
     this.usedBytes += bytesOf(request);
   }
 
-  /** The sum that this increment joins. If it could not be added exactly, a new one begins. */
+  /** The sum that this increment joins. If it could not be added exactly, or the write is full, a new one begins. */
   private sumIn(sums: Window["sums"], request: WriteRequest, by: number): Sum {
     const name = sumNameOf(request);
     const known = sums.get(name);
-    if (known?.amount.fits(by)) {
+    if (known?.amount.fits(by) && (request.id === undefined || known.increments.length < IDS_MAX)) {
       this.host.parts.meter.count("murmur_increments_coalesced_total");
       return known;
     }
@@ -156,8 +195,9 @@ export class CoalescedIncrements {
     this.writeSlice(ready, 0);
   }
 
-  private mayGo({ name, goesByMs }: Sum, nowMs: number): boolean {
-    return goesByMs <= nowMs || (this.underWay.get(name) ?? 0) < this.host.parts.limits.sumsPendingMax;
+  private mayGo({ name, goesByMs, increments }: Sum, nowMs: number): boolean {
+    const pendingMax = increments[0]?.request.id === undefined ? this.host.parts.limits.sumsPendingMax : 1;
+    return goesByMs <= nowMs || (this.underWay.get(name) ?? 0) < pendingMax;
   }
 
   /** Begins many sums over several turns, as a batch does with its items. The sums of one turn share their messages. */
@@ -169,19 +209,26 @@ export class CoalescedIncrements {
     if (end < sums.length) parts.clock.after(0, () => this.writeSlice(sums, end));
   }
 
-  private writeSum(parts: CoordinatorParts, { name, amount, increments }: Sum): void {
+  private writeSum(parts: CoordinatorParts, sum: Sum): void {
+    const { name, increments } = sum;
     const nowMs = parts.clock.nowMs();
-    const [first] = increments as [Increment];
     const untilMs = increments.reduce((latestMs, each) => Math.max(latestMs, each.untilMs), 0);
     const deadlineMs = timeLeftMs(untilMs, nowMs);
     const cancel = this.watch(increments, untilMs, nowMs);
-    this.underWay.set(name, (this.underWay.get(name) ?? 0) + 1);
-    write(parts, { ...first.request, op: { kind: "add", by: amount.total }, deadlineMs }, (outcome) => {
+    this.writeAs(name, parts, { ...requestOf(sum), deadlineMs }, (outcome) => {
       cancel();
-      this.onWritten(name);
-      const isTooLarge = !outcome.ok && outcome.failure.kind === "out-of-range" && increments.length > 1;
-      if (isTooLarge) this.writeEach(increments);
+      const isRefused = !outcome.ok && CAUSED_BY_ONE.includes(outcome.failure.kind) && increments.length > 1;
+      if (isRefused) this.writeEach(increments, outcome.failure.mayHaveApplied);
       else this.finish(increments, () => outcome);
+    });
+  }
+
+  /** Makes a write, which counts as under way until it has its outcome. */
+  private writeAs(name: string, parts: CoordinatorParts, request: WriteRequest, done: OnWritten): void {
+    this.underWay.set(name, (this.underWay.get(name) ?? 0) + 1);
+    write(parts, request, (outcome) => {
+      this.onWritten(name);
+      done(outcome);
     });
   }
 
@@ -191,13 +238,18 @@ export class CoalescedIncrements {
     else this.underWay.delete(name);
   }
 
-  private writeEach(increments: readonly Increment[]): void {
+  /** With `mayHaveApplied`, a silent owner may have made the write that another one has refused. Its ids allow the repeat. */
+  private writeEach(increments: readonly Increment[], mayHaveApplied: boolean): void {
+    const withDoubt = (outcome: WriteOutcome): WriteOutcome =>
+      outcome.ok || !mayHaveApplied ? outcome : { ok: false, failure: { ...outcome.failure, mayHaveApplied } };
     const { parts } = this.host;
     const shared = withSharedMessages(parts, () => {});
     for (const increment of increments) {
       if (increment.done === undefined) continue;
       const deadlineMs = timeLeftMs(increment.untilMs, parts.clock.nowMs());
-      write(shared, { ...increment.request, deadlineMs }, (outcome) => this.finish([increment], () => outcome));
+      write(shared, { ...increment.request, deadlineMs }, (outcome) =>
+        this.finish([increment], () => withDoubt(outcome)),
+      );
     }
   }
 
@@ -243,11 +295,19 @@ function unsent({ kind, detail }: { readonly kind: "unavailable" | "overloaded";
   return ({ level }: WriteRequest): WriteOutcome => ({ ok: false, failure: failureBeforeSending(kind, level, detail) });
 }
 
+function requestOf({ amount, increments }: Sum): WriteRequest {
+  const [{ request }] = increments as [Increment];
+  if (request.id === undefined) return { ...request, op: { kind: "add", by: amount.total } };
+  const further = increments.slice(1).map(({ request: { op, id } }) => ({ op, id }));
+  return further.length === 0 ? request : { ...request, further };
+}
+
 function bytesOf({ key }: WriteRequest): number {
   return key.length + INCREMENT_BYTES;
 }
 
-/** The name under which increments are summed. It is unique, because names of buckets and levels have no slash. */
-function sumNameOf({ bucket, key, level }: WriteRequest): string {
+/** The name under which increments are summed. It is unique, because names of buckets and levels have no slash or bracket. */
+function sumNameOf({ bucket, key, sort, level, id }: WriteRequest): string {
+  if (id !== undefined) return JSON.stringify([bucket, level, bytesToMapKey(key), sort && bytesToMapKey(sort)]);
   return `${bucket}/${level}/${bytesToMapKey(key)}`;
 }

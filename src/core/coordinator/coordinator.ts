@@ -25,6 +25,7 @@ import type { Owners } from "../replica/readiness.js";
 import { encodeRow, orderedToken, partitionOfRow, placementOfRow } from "../replica/rows.js";
 import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
+import type { FurtherChange } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
 import type { Allowance } from "./allowance.js";
 import type { DeadCells } from "./dead-cells.js";
@@ -111,6 +112,8 @@ export interface CoordinatorParts {
   readonly canReadReverse: (node: NodeId) => boolean;
   /** Whether a node is connected and knows the field `expiredByMs` of a range. */
   readonly canStripRanges: (node: NodeId) => boolean;
+  /** Whether a node is connected and knows the field `further` of an update. */
+  readonly canMakeFurther: (node: NodeId) => boolean;
   /** Whether a node is connected and knows the type `redis`. Without this function, all nodes count as able. */
   readonly canEditRedis?: (node: NodeId) => boolean;
   /** Whether a node counts as down because it stops, and still answers the requests that are running here. */
@@ -262,6 +265,8 @@ export interface WriteRequest {
    * The identity of the change, if it has an idempotency key. A change that is sent again with the same id counts once.
    */
   readonly id?: ChangeId | undefined;
+  /** Other clients' increments with ids, which are made after this one and share its outcome (coalesced-increments.ts). */
+  readonly further?: readonly FurtherChange[];
   /** The condition under which the change is made. Only agreed buckets have conditions. */
   readonly condition?: Condition | undefined;
   /** A fencing token, in agreed buckets only. The change is refused if the cell has seen a higher one. */

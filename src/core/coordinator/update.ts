@@ -163,8 +163,11 @@ export class UpdatePath {
   private askOne(owner: NodeId, change: RowChange): void {
     // The owner has gone down while the key was read. Asking it in vain would leave the outcome unknown.
     if (!this.parts.isAlive(owner) && !this.parts.isDraining?.(owner)) return this.askNext(change);
+    const { further } = this.request;
+    // An earlier release cannot read a message with further changes.
+    if (further !== undefined && !this.parts.canMakeFurther(owner)) return this.askNext(change);
     this.undecided.add(owner);
-    this.calls.ask(owner, "first", { kind: "update", changes: [change] }, (reply) =>
+    this.calls.ask(owner, "first", { kind: "update", changes: [change], further }, (reply) =>
       this.onReply(owner, change, reply),
     );
     if (this.isRepeatable) this.calls.after(this.parts.limits.mintRepeatAfterMs, () => this.onSilence(owner, change));

@@ -43,8 +43,7 @@ export function answerDataRequest(
       local.replica.merge(request.cause, request.entries, (results) => reply({ kind: "merge-reply", results }));
       return;
     case "update":
-      local.updateApplier.apply(request.changes, (results) => reply({ kind: "update-reply", results }));
-      return;
+      return answerUpdate(parts, request, reply);
     case "keep-hint":
       local.hints.keep(request.target, request.entries, (kept) => reply({ kind: "keep-hint-reply", kept }));
       return;
@@ -101,4 +100,12 @@ export function answerDataRequest(
     default:
       unreachable(request);
   }
+}
+
+function answerUpdate(
+  { local }: NodeParts,
+  { changes, further }: Extract<Request, { kind: "update" }>,
+  reply: (reply: Reply) => void,
+): void {
+  local.updateApplier.apply(changes, (results) => reply({ kind: "update-reply", results }), further);
 }

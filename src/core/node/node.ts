@@ -202,7 +202,11 @@ export class Node implements NodeApi {
   write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
     const { single, increments, hotKeys } = this.parts.coordinators;
     hotKeys.record(keyNameOf(request.bucket, request.key), "write");
-    this.serve(request, (begun, answer) => increments.take(begun, answer) || write(single, begun, answer), done);
+    this.serve(
+      request,
+      (begun, answer) => increments.take(begun, answer, single) || write(single, begun, answer),
+      done,
+    );
   }
 
   /** Reads and writes many keys; `done` comes exactly once. */

@@ -29,6 +29,7 @@ type ReplicaView = Pick<
   | "isBeforeAgreement"
   | "canReadReverse"
   | "canStripRanges"
+  | "canMakeFurther"
   | "canEditRedis"
 >;
 
@@ -49,6 +50,7 @@ export function replicaViewOf(parts: ViewParts): ReplicaView {
     canAgree: (node) => peers.can(node, "agreement"),
     isBeforeAgreement: (node) => !peers.hasHad(node, "agreement"),
     canReadReverse: (node) => peers.can(node, "reverse-range"),
+    canMakeFurther: (node) => peers.can(node, "further-changes"),
     canStripRanges: (node) => peers.can(node, "stripped-ranges"),
     canEditRedis: (node) => peers.can(node, "redis"),
   };

@@ -24,7 +24,13 @@ import type { AnyLattice } from "../crdt/registry.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId, StorageError, World } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
-import { type NotUpdated, type RowChange, TRY_AGAIN_LATER, type UpdateResult } from "../rpc/messages.js";
+import {
+  type FurtherChange,
+  type NotUpdated,
+  type RowChange,
+  TRY_AGAIN_LATER,
+  type UpdateResult,
+} from "../rpc/messages.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import { LargeKeyWarnings, WARNED_SHARE } from "./large-keys.js";
@@ -60,11 +66,15 @@ export class UpdateApplier {
 
   /**
    * Makes these changes, or as many of the first ones as fit into one message. `onDone` is called when each is durable
-   * or has failed.
+   * or has failed. `further` is the field of the message `update`.
    */
-  apply(changes: readonly RowChange[], onDone: (results: UpdateResult[]) => void): void {
+  apply(
+    changes: readonly RowChange[],
+    onDone: (results: UpdateResult[]) => void,
+    further: readonly FurtherChange[] = [],
+  ): void {
     const applyOne = (change: RowChange, onResult: OnResult) =>
-      this.begin(change, (result) => {
+      this.begin(change, further, (result) => {
         this.parts.world.meter.count("murmur_updates_total", {
           status: result.status === "answered" ? "updated" : result.status,
         });
@@ -89,7 +99,7 @@ export class UpdateApplier {
     return end < 0 ? changes : changes.slice(0, end);
   }
 
-  private begin(request: RowChange, onResult: OnResult): void {
+  private begin(request: RowChange, further: readonly FurtherChange[], onResult: OnResult): void {
     const { replica, entryAges, latticeOf, bucketRefusal, stampRefusal, isConfirmed } = this.parts;
     if (!replica.isOwnAndReady(request.row)) return onResult({ status: "rebuilding" });
     if (stampRefusal() !== undefined) return onResult({ status: "clock-skew" });
@@ -100,7 +110,7 @@ export class UpdateApplier {
       return onResult({ status: "stale" });
     const bucket = bucketOfRow(request.row);
     if (bucketRefusal(bucket) !== undefined) return onResult({ status: TRY_AGAIN_LATER });
-    new RowUpdate(this.parts, this.largeKeys, latticeOf(bucket), request, onResult).stamp();
+    new RowUpdate(this.parts, this.largeKeys, latticeOf(bucket), request, further, onResult).stamp();
   }
 }
 
@@ -115,6 +125,8 @@ interface Base {
   readonly createdAtUs: number;
 }
 
+type StampedFurther = FurtherChange & { readonly stamp: Stamp };
+
 /** One update, until it is durable or has failed. */
 class RowUpdate {
   private base: Base | undefined;
@@ -124,6 +136,7 @@ class RowUpdate {
     private readonly largeKeys: LargeKeyWarnings,
     private readonly lattice: AnyLattice,
     private readonly request: RowChange,
+    private readonly further: readonly FurtherChange[],
     private readonly onResult: OnResult,
   ) {}
 
@@ -133,11 +146,21 @@ class RowUpdate {
     if (typeof base === "string") return this.end(base);
     this.parts.hybridClock.tick(Math.max(base.lastUs, highestTimeUs(this.request.context)), (stamp) => {
       if (stamp === undefined) this.end("disk-full");
-      else this.change(stamp);
+      else this.stampFurther(stamp, []);
     });
   }
 
-  private change(stamp: Stamp): void {
+  /** Gives each further change a stamp above the one before it. */
+  private stampFurther(first: Stamp, stamped: readonly StampedFurther[]): void {
+    const next = this.further[stamped.length];
+    if (next === undefined) return this.change(first, stamped);
+    this.parts.hybridClock.tick((stamped.at(-1)?.stamp ?? first).timeUs, (stamp) => {
+      if (stamp === undefined) this.end("disk-full");
+      else this.stampFurther(first, [...stamped, { ...next, stamp }]);
+    });
+  }
+
+  private change(stamp: Stamp, further: readonly StampedFurther[]): void {
     const { lattice, request } = this;
     const { replica, entryAges } = this.parts;
     // The stamp may have had to wait: this incarnation may have ended, and the row may have changed.
@@ -146,7 +169,12 @@ class RowUpdate {
     if (typeof base === "string") return this.end(base);
     if (stamp.timeUs <= base.lastUs) return this.stamp();
     const change = { op: request.op, stamp, context: request.context, id: request.id, expiredMs: entryAges.passedMs };
-    const changed = lattice.accepts(request.op.kind) ? base.state.change(change, this.growthLimits()) : MISMATCH;
+    const limits = this.growthLimits();
+    let changed = lattice.accepts(request.op.kind) ? base.state.change(change, limits) : MISMATCH;
+    for (const next of further) {
+      if ("kind" in changed) break;
+      changed = lattice.accepts(next.op.kind) ? changed.after.change({ ...change, ...next }, limits) : MISMATCH;
+    }
     if ("kind" in changed) return this.onResult({ status: "refused", ...changed });
     const { after, seen } = changed;
     // Not bottom: it contains the stamp of this update.

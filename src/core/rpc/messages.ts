@@ -200,6 +200,18 @@ const rowChange = struct({
   }),
 });
 
+const furtherChange = struct({ op, id: optional(changeId) });
+
+/** The fields of an update, which travels in the envelope `once`. */
+const update = {
+  changes: list(rowChange),
+  /**
+   * For a message with one change: more changes of its row, with its context. All are made in one commit, or none is.
+   * They have one result, with the state after the last.
+   */
+  further: added(list(furtherChange)),
+};
+
 const updated = {
   /** Whether the replica is still ready, so that it counts towards the consistency level. */
   isReady: bool,
@@ -281,7 +293,7 @@ const WRITE_MESSAGES = {
    * An update is not idempotent. So it travels in a `once`, which lets the receiver drop a repeated frame
    * (at-most-once.ts), and the coordinator tries a second owner only when the first has replied that it did nothing.
    */
-  update: message({ code: 25, ...WRITES, reply: "update-reply", items: "changes" }).of({ changes: list(rowChange) }),
+  update: message({ code: 25, ...WRITES, reply: "update-reply", items: "changes" }).of(update),
   "update-reply": message({ code: 26, lane: "small", items: "results" }).of({
     /**
      * The results of the first changes, at least of one. The others were not made: their states would not fit into one
@@ -352,7 +364,7 @@ const RPC_MESSAGES = {
   /** The envelope of a request that must not be executed twice. */
   once: message({ code: 27, lane: "small" }).of({
     serial,
-    request: struct({ kind: constant("update"), changes: list(rowChange) }),
+    request: struct({ kind: constant("update"), ...update }),
   }),
 };
 
@@ -445,6 +457,7 @@ export type MergeStatus = MergeResult["status"];
 export type KeepHint = MessageOf<"keep-hint">;
 export type Update = MessageOf<"update">;
 export type RowChange = TypeOf<typeof rowChange>;
+export type FurtherChange = TypeOf<typeof furtherChange>;
 export type UpdateReply = MessageOf<"update-reply">;
 export type UpdateResult = TypeOf<typeof updateResult>;
 export type Updated = Extract<UpdateResult, { status: "updated" | "answered" }>;

@@ -132,7 +132,8 @@ describe("increments of one counter", () => {
       member.write({ ...adding(1), id }, heard.hear);
     }
     cluster.run(100);
-    assert.deepEqual([heard.acknowledged, updatesIn(cluster), totalOf(cluster)], [10, 7, 9]);
+    // The last two increments share an update, but each has its own id.
+    assert.deepEqual([heard.acknowledged, updatesIn(cluster), totalOf(cluster)], [10, 6, 9]);
     const apart = clusterOf({ bucket: { type: "counter" } });
     for (let count = 0; count < 3; count++) apart.member("n1").write(adding(1), () => {});
     apart.run(100);

@@ -12,6 +12,7 @@ const EDITS = "core/crdt/map.js";
 const WITH_IDS = "core/crdt/idempotency.js";
 const SURPLUS = "core/repair/surplus-ids.js";
 const APPLIER = "core/replica/apply-update.js";
+const INCREMENTS = "core/coordinator/coalesced-increments.js";
 const REPLICA = "core/replica/replica.js";
 const COORDINATOR = "core/coordinator/update.js";
 
@@ -233,6 +234,27 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     needs: withChangesOf("counter"),
     killedBy: ["core/repair/surplus-ids.test", "only one owner has"],
     edits: [{ file: SURPLUS, find: "this.parts.repairRow(row, onDone)", replace: "onDone()" }],
+  },
+  {
+    name: "further-changes-share-a-stamp",
+    defect: "the increments of a shared write all get the first stamp",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/coordinator/shared-increments.test", "fifty increments"],
+    edits: [{ file: APPLIER, find: "{ ...next, stamp }", replace: "{ ...next, stamp: first }" }],
+  },
+  {
+    name: "reused-id-fails-others",
+    defect: "one reused id fails all increments of a shared write",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/coordinator/shared-increments.test", "fails alone"],
+    edits: [{ file: INCREMENTS, find: '"id-reused", ', replace: "" }],
+  },
+  {
+    name: "shared-write-beside-any-release",
+    defect: "increments with ids share a write that an owner cannot read",
+    needs: withChangesOf("counter"),
+    killedBy: ["core/coordinator/shared-increments.test", "earlier release"],
+    edits: [{ file: INCREMENTS, find: "parts.canMakeFurther(node)", replace: "true" }],
   },
   {
     name: "surplus-forgotten-alone",
