@@ -19,6 +19,7 @@ interface CollectedRow {
 export class CollectedRows {
   /** The collected rows by their map key, the oldest first. */
   private readonly states = new Map<string, CollectedRow>();
+  private nextPruneMs = 0;
 
   constructor(
     private readonly clock: Pick<Clock, "nowMs">,
@@ -32,10 +33,7 @@ export class CollectedRows {
   /** A row was deleted durably; its state had this digest. */
   note(row: Uint8Array, digest: Uint8Array): void {
     const nowMs = this.clock.nowMs();
-    for (const [mapKey, { untilMs }] of this.states) {
-      if (untilMs > nowMs && this.states.size < this.limits.reapRowsMax) break;
-      this.states.delete(mapKey);
-    }
+    if (nowMs >= this.nextPruneMs || this.states.size >= this.limits.reapRowsMax) this.prune(nowMs);
     const mapKey = bytesToMapKey(row);
     this.states.delete(mapKey);
     // An owner that does not answer for longer counts as down, and nothing is collected without it.
@@ -47,5 +45,14 @@ export class CollectedRows {
     const collected = this.states.get(bytesToMapKey(row));
     if (collected === undefined || collected.untilMs <= this.clock.nowMs()) return false;
     return equalBytes(digestOfRecord(encodeRecord(row, state)), collected.digest);
+  }
+
+  /** This is not done for each row, because a walk through a Map passes its deleted entries too. */
+  private prune(nowMs: number): void {
+    this.nextPruneMs = nowMs + this.limits.peerSilenceMsMax / 2;
+    for (const [mapKey, { untilMs }] of this.states) {
+      if (untilMs > nowMs && this.states.size < this.limits.reapRowsMax) break;
+      this.states.delete(mapKey);
+    }
   }
 }
