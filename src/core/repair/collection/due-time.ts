@@ -14,6 +14,8 @@ export interface DueTime {
   readonly work: "expiry" | "vote";
   /** In milliseconds since 1970. */
   readonly atMs: number;
+  /** When the state was written, if the work is to collect all of it. */
+  readonly writtenMs?: number;
 }
 
 /** A state that is `unknown` has to be looked at later. */
@@ -33,11 +35,14 @@ const EXPIRING_BYTES_MAX = 16 * 1024;
 /** The due time as far as each write can afford to find it out. */
 export function quickDueOf(lattice: AnyLattice, encoded: Uint8Array, waits: Waits): Due {
   if (isLastingValue(encoded)) return "never";
-  const isLarge =
-    lattice.deadFromMs === undefined
-      ? encoded.length > LASTING_BYTES_MAX
-      : lattice.entriesSize !== undefined && encoded.length > EXPIRING_BYTES_MAX;
-  return isLarge || mayHaveIds(encoded) ? "unknown" : dueOf(lattice, encoded, waits);
+  return isLarge(lattice, encoded) || mayHaveIds(encoded) ? "unknown" : dueOf(lattice, encoded, waits);
+}
+
+/** Whether a state is too large for each write to decode it. */
+export function isLarge(lattice: AnyLattice, encoded: Uint8Array): boolean {
+  return lattice.deadFromMs === undefined
+    ? encoded.length > LASTING_BYTES_MAX
+    : lattice.entriesSize !== undefined && encoded.length > EXPIRING_BYTES_MAX;
 }
 
 /** The due time of a state whose checksum need not be verified. It is unknown only if the state is malformed. */
@@ -58,5 +63,6 @@ function dueOfState(lattice: AnyLattice, state: unknown, { idKeptMs, floorLagMs 
   if (expiryMs !== undefined) return { work: "expiry", atMs: expiryMs };
   if (!lattice.isDead(state, Number.MAX_SAFE_INTEGER)) return "never";
   const writtenMs = (lattice.lastStamp(state)?.timeUs ?? 0) / 1000;
-  return { work: "vote", atMs: Math.max(writtenMs + (isAgreed ? floorLagMs : 0), lattice.deadFromMs?.(state) ?? 0) };
+  const atMs = Math.max(writtenMs + (isAgreed ? floorLagMs : 0), lattice.deadFromMs?.(state) ?? 0);
+  return { work: "vote", atMs, writtenMs };
 }

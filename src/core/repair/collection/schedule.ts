@@ -24,7 +24,7 @@ import type { HybridClock } from "../../replica/hybrid-clock.js";
 import { ALL_ROWS, bucketOfRow, isRow, partitionOfRow, placementOfRow, SPACE } from "../../replica/rows.js";
 import type { Layout } from "../../ring/layout.js";
 import type { Ring } from "../../ring/ring.js";
-import { type Due, type DueTime, dueOf, quickDueOf, type Waits } from "./due-time.js";
+import { type Due, type DueTime, dueOf, isLarge, quickDueOf, type Waits } from "./due-time.js";
 import { CollectionProgress } from "./progress.js";
 
 /** An expiry is due by this node's clock, a vote by the slowest trusted clock, and a batch (batch.ts) by the running time. */
@@ -115,8 +115,19 @@ export class Schedule {
     if (entry !== undefined) batch.push(entry);
   }
 
+  /**
+   * When to look at a record next. A write cannot delete the entry of a large state, so a busy key that expires in a year
+   * would pile them up. Such an entry therefore lies no further ahead than the state is old, or than one wait.
+   */
   dueOf(row: Uint8Array, record: Uint8Array): Due {
-    return dueOf(this.parts.latticeOf(bucketOfRow(row)), record.subarray(DIGEST_BYTES), this.waits);
+    const { latticeOf, entryAges, limits } = this.parts;
+    const lattice = latticeOf(bucketOfRow(row));
+    const encoded = record.subarray(DIGEST_BYTES);
+    const due = dueOf(lattice, encoded, this.waits);
+    if (typeof due === "string" || due.writtenMs === undefined || !isLarge(lattice, encoded)) return due;
+    const { passedMs } = entryAges;
+    const aheadMs = Math.max(passedMs - due.writtenMs, entriesGoneAfterMs(limits));
+    return { work: due.work, atMs: Math.min(due.atMs, passedMs + aheadMs) };
   }
 
   /** The entry of a record, or undefined if it needs none at this node. */
@@ -213,6 +224,11 @@ export function entryIn({ key }: Row): ScheduleEntry {
   const row = key.subarray(ROW_OFFSET);
   if (!isRow(row)) throw new StorageDamage("an entry of the schedule of tombstone collection names no row");
   return { key, atMs: timeInKey(key), row };
+}
+
+/** Whether several writes of a row can have made this entry. */
+export function isShared({ key }: ScheduleEntry): boolean {
+  return wordAt(key, DIGEST_OFFSET) === ANY_STATE;
 }
 
 /** Whether an entry stands for this record. If not, the write of the record has made another entry. */

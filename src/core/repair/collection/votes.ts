@@ -18,7 +18,7 @@ import type { Collectable } from "../../rpc/messages.js";
 import type { SyncParts } from "../blocks.js";
 import { type Candidate, collectAtOwners, pollVotes, type Unanimous } from "../tombstone-poll.js";
 import { type Batch, type FirstVote, namesOf } from "./batch.js";
-import { type Lane, type Schedule, type ScheduleEntry, standsFor } from "./schedule.js";
+import { isShared, type Lane, type Schedule, type ScheduleEntry, standsFor } from "./schedule.js";
 import { type StripParts, strip, strippedOf } from "./strip.js";
 
 export interface VotesParts extends StripParts, Pick<SyncParts, "storage"> {
@@ -57,7 +57,7 @@ export class Votes {
       const { key, row } = entry;
       const record = unlessDamaged(() => storage.durable(row), NO_BYTES);
       bytes += record?.length ?? 0;
-      writes.push({ key, value: undefined });
+      writes.push({ key, value: undefined }, ...this.entryOfPending(entry, record));
       if (record === undefined || (record !== NO_BYTES && !standsFor(entry, record))) continue;
       const collectable = unlessDamaged(() => tombstones.collectable(row, record, undefined), undefined);
       if (collectable === undefined) writes.push(...this.laterEntry(row, record));
@@ -92,6 +92,15 @@ export class Votes {
         onDone({ batches: [...batches, failed(batch, held)], writes: [], heldRows: held.length }),
       );
     });
+  }
+
+  /** A write that is not durable yet may share the entry that is deleted now, so it needs another one. */
+  private entryOfPending(entry: ScheduleEntry, durable: Uint8Array | undefined): Write[] {
+    const { storage, schedule } = this.parts;
+    const latest = isShared(entry) ? unlessDamaged(() => storage.latest(entry.row), undefined) : undefined;
+    if (latest === undefined || equalBytes(latest, durable ?? NO_BYTES)) return [];
+    const next = schedule.entryFor(entry.row, latest, "unknown");
+    return next === undefined ? [] : [next];
   }
 
   /** The entry for a row of which nothing can be collected yet. */
