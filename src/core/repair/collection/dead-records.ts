@@ -6,7 +6,7 @@
  */
 
 import { compareBytes } from "../../../util/bytes.js";
-import { entriesGoneAfterMs } from "../../replica/entry-age.js";
+import { entriesGoneAfterMs, skewMsMax } from "../../replica/entry-age.js";
 import { positionAfter } from "../../replica/rows.js";
 import type { SyncParts } from "../blocks.js";
 import type { Lane, Schedule } from "./schedule.js";
@@ -68,8 +68,13 @@ export class DeadRecords {
     if (this.generation !== schedule.progress.generation) this.counted.clear();
     this.generation = schedule.progress.generation;
     let scansLeft = scansMax;
+    // This time is corrected by the peers' clocks, so the count goes on while this node's clock is off.
+    const nowMs = entryAges.nowUs() / 1000;
     for (const { number } of schedule.lanes) {
-      const { from, to } = schedule.dueBounds("vote", number, entryAges.passedMs);
+      const { from, to } = schedule.dueBounds("vote", number, nowMs - skewMsMax(limits));
+      // A clock that was ahead has counted living values.
+      const countedTo = this.counted.get(number)?.upTo ?? from;
+      if (compareBytes(countedTo, schedule.dueBounds("vote", number, nowMs).to) > 0) this.counted.delete(number);
       for (; scansLeft > 0; scansLeft--) {
         const { entries, upTo } = this.counted.get(number) ?? { entries: 0, upTo: from };
         const rows = compareBytes(upTo, to) < 0 ? storage.scan(upTo, to, limits.scanRowsMax) : [];
