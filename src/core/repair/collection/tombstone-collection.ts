@@ -20,10 +20,12 @@ import { isAtRest } from "../../replica/tombstones.js";
 import type { SyncParts } from "../blocks.js";
 import { type Batch, batchIn, deadRowsIn, putBatch } from "./batch.js";
 import { DeadRecords, type GrowthCause } from "./dead-records.js";
-import { entryIn, type Lane, type ScheduleEntry, timeInKey } from "./schedule.js";
+import { entryIn, type Lane, type ScheduleEntry, type ScheduleParts, timeInKey } from "./schedule.js";
 import { secondVoteMs, type VoteResult, Votes, type VotesParts } from "./votes.js";
 
-export type TombstoneCollectionParts = VotesParts & Pick<SyncParts, "clock" | "random" | "isAlive" | "jobs">;
+export type TombstoneCollectionParts = VotesParts &
+  Pick<ScheduleParts, "isClockCompared"> &
+  Pick<SyncParts, "clock" | "random" | "isAlive" | "jobs">;
 
 /** The rows of one vote. `lagMs` says for how long they have been due. */
 type Task = { readonly lane: Lane; readonly lagMs: number } & (
@@ -115,8 +117,10 @@ export class TombstoneCollection implements Job {
   /** As many due batches as the pace allows, and as many due entries. Throws StorageDamage. */
   private dueTasks(): { tasks: Task[]; isAll: boolean } {
     const { schedule, ring, entryAges, isAlive } = this.parts;
-    if (entryAges.isClockOff) return { tasks: [], isAll: true };
+    // Nobody else votes on the rows of a sole replica, so a wrong clock at its start would strip living values.
+    if (!this.parts.isClockCompared()) return { tasks: [], isAll: true };
     this.deadRecords.countDue(Math.ceil(this.pace));
+    if (entryAges.isClockOff) return { tasks: [], isAll: true };
     const open = isAtRest(ring.topology) ? schedule.lanes.filter(({ owners }) => owners.every(isAlive)) : [];
     const first = this.rounds++ % Math.max(1, open.length);
     const lanes = [...open.slice(first), ...open.slice(0, first)];
@@ -249,7 +253,7 @@ export class TombstoneCollection implements Job {
     if (tookMs !== undefined) return busy(Math.min(limits.reapIntervalMs, tookMs * (1 / this.pace - 1)));
     const pauseMs = jitter(random, limits.reapIntervalMs, COLLECT_INTERVAL_SPREAD);
     if (obstacle === undefined) return done(pauseMs);
-    return blocked(obstacle.until, this.deadRecords.isCounted || obstacle.cause === "clock" ? pauseMs : 0);
+    return blocked(obstacle.until, this.deadRecords.isCounted || !this.parts.isClockCompared() ? pauseMs : 0);
   }
 }
 
