@@ -14,6 +14,7 @@ const HISTORY = "core/cluster-log/layout-history.js";
 const VOTES_TEST = "core/repair/collection-votes.test";
 const STEADY_TEST = "core/repair/steady-load.test";
 const SCHEDULE_TEST = "core/repair/collection-schedule.test";
+const LEFTOVERS_TEST = "core/repair/collection-leftovers.test";
 const DELIVER = "core/repair/hint-delivery.js";
 
 const forgets = ({ shape }: Script) => collectsWithinSeconds(shape);
@@ -125,6 +126,18 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     defect: "a restart forgets all first votes",
     killedBy: [VOTES_TEST, "more often than the wait"],
     edits: [{ file: "core/repair/collection/progress.js", find: "if (bytes !== undefined)", replace: "if (false)" }],
+  },
+  {
+    name: "stripped-by-uncompared-clock",
+    defect: "a node leads votes before it has compared its clock",
+    killedBy: [LEFTOVERS_TEST, "a sole replica"],
+    edits: [{ file: COLLECTION, find: "if (!this.parts.isClockCompared())", replace: "if (false)" }],
+  },
+  {
+    name: "pending-write-loses-entry",
+    defect: "an entry of the schedule is deleted although a pending write shares it",
+    killedBy: [LEFTOVERS_TEST, "commit was pending"],
+    edits: [{ file: VOTES, find: "isShared(entry)", replace: "false" }],
   },
   {
     name: "schedule-trusted-after-old-release",
