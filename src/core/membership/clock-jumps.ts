@@ -18,6 +18,7 @@ export class ClockJumps {
   private uncomparedSinceMs: number | undefined;
   /** The wall time up to which a jump may have put stamps out of order. */
   private disorderUntilMs = 0;
+  private readonly startWallMs: number;
 
   constructor(
     private readonly clock: Pick<Clock, "nowMs" | "wallMs">,
@@ -26,6 +27,7 @@ export class ClockJumps {
   ) {
     this.offsetMs = clock.wallMs() - clock.nowMs();
     this.confirmedOffsetMs = this.offsetMs;
+    this.startWallMs = clock.wallMs();
   }
 
   /** Whether the clock has jumped by more than `clockSkewMsMax`, and no peer's clock has agreed with it since. */
@@ -39,6 +41,11 @@ export class ClockJumps {
     this.check();
     const isUncompared = this.others.length > 0 && this.uncomparedSinceMs !== undefined;
     return isUncompared || timeUs < this.disorderUntilMs * 1000;
+  }
+
+  /** Whether this process has run since that time, and has seen no jump. */
+  isSteadySince(timeUs: number): boolean {
+    return timeUs >= this.startWallMs * 1000 && !this.mayHaveBeenAheadSince(timeUs);
   }
 
   /** Looks for a jump since the last check. It is called on each tick too, so that a jump and its correction are both seen. */

@@ -469,6 +469,7 @@ function openRepair(opened: Opened) {
     floorLagMs: FLOOR_LAG_MS,
     layoutHistory: layoutHistoryOf(node.ring, () => node.host.clusterState()),
     hasClientStamps: node.hasClientStamps,
+    isClockTrustedSince: (timeUs) => others.some(node.isAlive) || opened.network.peers.jumps.isSteadySince(timeUs),
     canAllStrip: () => node.memberAbilities.lacking("strip").length === 0,
   });
   const missesPromises = (): boolean => all().agreement.join.isPending;

@@ -178,3 +178,25 @@ for (const owner of [1, 2])
     const ageMs = cluster.clock.wallMs() - (lattice.oldestIdUs(stateAt(leader)) ?? 0) / 1000;
     assert.ok(ageMs < 4000, `the oldest id is ${ageMs} ms old`);
   });
+
+test("a lone node strips a value only if its clock has run steadily since the write", () => {
+  const isLargeAfter = (act: (cluster: SimCluster) => void) => {
+    const { cluster, areLarge } = withLargeValue({ nodes: 1 });
+    act(cluster);
+    cluster.run(8000);
+    return areLarge()[0];
+  };
+  const startAhead = (cluster: SimCluster) => {
+    cluster.crash("n1");
+    cluster.start("n1", 60_000);
+  };
+  assert.equal(
+    isLargeAfter(() => {}),
+    false,
+  );
+  assert.equal(
+    isLargeAfter((cluster) => cluster.nodeClock("n1").jump(60_000)),
+    true,
+  );
+  assert.equal(isLargeAfter(startAhead), true);
+});

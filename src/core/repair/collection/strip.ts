@@ -16,6 +16,8 @@ import type { Candidate, PollParts } from "../tombstone-poll.js";
 
 export interface StripParts extends PollParts, Pick<SyncParts, "entryAges" | "latticeOf" | "meter"> {
   readonly hasClientStamps: (bucket: string) => boolean;
+  /** Whether a peer checks the clock of this node, or else that clock cannot have been set since this time. */
+  readonly isClockTrustedSince: (timeUs: number) => boolean;
   /** Whether all members know that a stripped value is no change for their feeds. */
   readonly canAllStrip: () => boolean;
 }
@@ -34,7 +36,10 @@ export function strippedOf(
   if (upToUs > 0 || (record.length < RECORD_BYTES_MIN && !features?.indexes.length)) return undefined;
   // Where clients choose the stamps, another value with the same stamp may still come, and must not lose to this one.
   if (parts.hasClientStamps(bucket) || (features?.feed !== undefined && !parts.canAllStrip())) return undefined;
-  return unlessDamaged(() => strippedState(parts.latticeOf(bucket), stateOfRecord(row, record)), undefined);
+  const lattice = parts.latticeOf(bucket);
+  const stripped = unlessDamaged(() => strippedState(lattice, stateOfRecord(row, record)), undefined);
+  const written = stripped && lattice.lastStamp(lattice.decode(stripped));
+  return written !== undefined && parts.isClockTrustedSince(written.timeUs) ? stripped : undefined;
 }
 
 /** Merges the stripped states of candidates with the same owners. `onDone` gets those that this node has merged. */
