@@ -134,6 +134,20 @@ test("tombstones are collected on a disk that has only its reserve, and after fa
   assert.equal(cluster.meter("n1").value("murmur_tombstones_waiting"), 0);
 });
 
+test("deletes do not fill the reserve with entries, and are collected when there is room, also after a kill", () => {
+  const cluster = clusterOf({ seed: "reserve", nodes: 1, partitions: 4, limits: { reapIntervalMs: 5000 } });
+  cluster.run(100);
+  cluster.disk("n1").hasReserveOnly = true;
+  writeMany(cluster, "key", 200, DELETE);
+  assert.equal(scheduled(cluster), 64);
+  restart(cluster, "n1", "kill");
+  cluster.run(30_000);
+  assert.equal(rowsOf(cluster, "n1"), 200 - 64);
+  cluster.disk("n1").hasReserveOnly = false;
+  cluster.run(60_000);
+  assert.deepEqual([rowsOf(cluster, "n1"), scheduled(cluster)], [0, 0]);
+});
+
 test("agreed keys expire into their feed at once beside many other keys, also while their last replica is down", () => {
   const limits = { scanRowsMax: 16, reapIntervalMs: 1000 };
   const cluster = new FeedCluster({

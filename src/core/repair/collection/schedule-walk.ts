@@ -11,15 +11,12 @@ import { unlessDamaged } from "../../replica/damage.js";
 import { ALL_ROWS, isRow, partitionBounds, partitionOfRow, placementOfRow } from "../../replica/rows.js";
 import { readSlice, shareOfWalk } from "../../replica/slice.js";
 import type { SyncParts } from "../blocks.js";
-import type { Schedule } from "./schedule.js";
+import { ENTRY_BYTES, type Schedule } from "./schedule.js";
 
 export interface ScheduleWalkParts extends Pick<SyncParts, "jobs" | "ring" | "limits"> {
   readonly storage: Pick<Storage, "scan" | "claimRoom">;
   readonly schedule: Schedule;
 }
-
-/** Room is claimed in amounts that may use half of the disk's reserve. Otherwise a full disk could never be freed. */
-const ENTRY_BYTES = 64;
 
 export class ScheduleWalk implements Job {
   readonly name = "tombstone-search";
@@ -69,7 +66,7 @@ export class ScheduleWalk implements Job {
   }
 
   private get isComplete(): boolean {
-    return compareBytes(this.parts.schedule.progress.walkedTo, ALL_ROWS.to) >= 0;
+    return this.parts.schedule.isWalked;
   }
 
   /** Records that cannot be read stay until the store is rebuilt, which begins another generation. */

@@ -14,7 +14,7 @@
  * Whenever entries may be missing, a new *generation* begins, and schedule-walk.ts reads the rows once.
  */
 
-import { Reader, Writer, wordAt } from "../../../util/bytes.js";
+import { compareBytes, Reader, Writer, wordAt } from "../../../util/bytes.js";
 import { DIGEST_BYTES } from "../../../util/hash.js";
 import type { Limits } from "../../config/limits.js";
 import type { AnyLattice } from "../../crdt/registry.js";
@@ -33,6 +33,7 @@ export type Queue = keyof typeof QUEUES;
 
 /** An expiry needs only a majority, so all of them lie in one lane. */
 export const EXPIRY_LANE = 0;
+const QUEUE_OFFSET = 5;
 const TIME_OFFSET = 10;
 const DIGEST_OFFSET = TIME_OFFSET + 8;
 const ROW_OFFSET = DIGEST_OFFSET + 4;
@@ -41,6 +42,12 @@ const ANY_STATE = 0;
 const ENTRY_VALUE = Uint8Array.of(0);
 /** A row that is written all the time, and whose due time is unknown, is looked at so often between two votes. */
 const LOOKS_PER_WAIT = 64;
+/** Room is claimed in amounts that may use half of the disk's reserve. Otherwise a full disk could never be freed. */
+export const ENTRY_BYTES = 64;
+/** So many entries are made although there is no room, so that a full disk has something to collect. */
+const SPARE_ENTRIES = 64;
+/** The basis of a generation ends like this once an entry was left out for lack of room. */
+const INCOMPLETE = " incomplete";
 
 export interface Lane {
   readonly number: number;
@@ -72,6 +79,7 @@ export class Schedule {
   private laneOf: readonly (readonly (Lane | undefined)[])[] = [];
   private layout: Layout | undefined;
   private readonly waits: Waits;
+  private entriesWithoutRoom = 0;
 
   constructor(private readonly parts: ScheduleParts) {
     this.progress = new CollectionProgress(parts.storage, parts.clock);
@@ -86,6 +94,8 @@ export class Schedule {
     if (layout !== this.layout) this.makeLanes(layout);
     const basis = `${layout.version} ${hybridClock.actor} ${storage.identity()} ${hybridClock.upgradedAtUs}`;
     if (basis === this.progress.basis) return;
+    // The entries that exist are collected first, which makes room for the missing ones.
+    if (basis + INCOMPLETE === this.progress.basis && !(this.isWalked && storage.claimRoom(ENTRY_BYTES))) return;
     this.progress.basis = basis;
     this.beginAnew();
   }
@@ -96,6 +106,10 @@ export class Schedule {
     this.progress.walkedTo = ALL_ROWS.from;
     this.progress.batchedRows = 0;
     this.onGeneration?.();
+  }
+
+  get isWalked(): boolean {
+    return compareBytes(this.progress.walkedTo, ALL_ROWS.to) >= 0;
   }
 
   leads(placement: number, partition: number): boolean {
@@ -112,7 +126,20 @@ export class Schedule {
       if (typeof due !== "string") batch.push({ key: this.entryKey(lane, row, before, due), value: undefined });
     }
     const entry = after && this.entryFor(row, after, quickDueOf(lattice, after.subarray(DIGEST_BYTES), this.waits));
-    if (entry !== undefined) batch.push(entry);
+    if (entry !== undefined) batch.push(this.mayAdd(entry) ? entry : this.noteIncomplete());
+  }
+
+  /** An entry can be larger than the value that a delete frees, so entries must not use up the reserve for deletes. */
+  private mayAdd({ key }: Write): boolean {
+    if (key[QUEUE_OFFSET] === QUEUES.expiry) return true;
+    if (!this.parts.storage.claimRoom(ENTRY_BYTES)) return ++this.entriesWithoutRoom <= SPARE_ENTRIES;
+    this.entriesWithoutRoom = 0;
+    return true;
+  }
+
+  private noteIncomplete(): Write {
+    if (!this.progress.basis.endsWith(INCOMPLETE)) this.progress.basis += INCOMPLETE;
+    return this.progress.record();
   }
 
   /**
