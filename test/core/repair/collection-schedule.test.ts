@@ -140,6 +140,8 @@ test("deletes do not fill the reserve with entries, and are collected when there
   cluster.disk("n1").hasReserveOnly = true;
   writeMany(cluster, "key", 200, DELETE);
   assert.equal(scheduled(cluster), 64);
+  const log = cluster.disk("n1").keys(Uint8Array.of(SPACE.treeChanges), Uint8Array.of(SPACE.treeChanges + 1), 100);
+  assert.ok(log.length <= 1, "the change log of the trees has at most its head");
   restart(cluster, "n1", "kill");
   cluster.run(30_000);
   assert.equal(rowsOf(cluster, "n1"), 200 - 64);

@@ -37,7 +37,7 @@ const HEADER_BYTES = 12;
 const TOKEN_AT = 1;
 const DIGEST_AT = 5;
 const COUNT_AT = DIGEST_AT + DIGEST_BYTES;
-const ENTRY_BYTES = COUNT_AT + 1;
+export const ENTRY_BYTES = COUNT_AT + 1;
 /** Each write copies and hashes the head, so it is short. At this size SQLite also keeps it beside its key. */
 export const PAGE_ENTRIES = 10;
 const FULL_PAGE_BYTES = HEADER_BYTES + PAGE_ENTRIES * ENTRY_BYTES;

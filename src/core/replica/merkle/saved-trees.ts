@@ -10,7 +10,7 @@ import type { Limits } from "../../config/limits.js";
 import type { Cancel, StorageError, World, Write } from "../../ports.js";
 import type { Owners } from "../readiness.js";
 import { partitionOfRow, placementOfRow } from "../rows.js";
-import { ChangeLog, type LogPosition, PAGE_ENTRIES } from "./change-log.js";
+import { ChangeLog, ENTRY_BYTES, type LogPosition, PAGE_ENTRIES } from "./change-log.js";
 import { addSum, countOf, type Leaves, type Stretch, SUM_WORDS } from "./leaves.js";
 import { putTree, readFirstTree, readTree, treeKey, wordsFor } from "./tree-record.js";
 
@@ -123,6 +123,8 @@ export class SavedTrees {
     onDone: OnCommitted,
   ): void {
     if (this.isDiskFull) return this.commitUnlogged(row, batch, onDone);
+    // The log can be larger than the reserve that a small disk keeps for deletes.
+    if (!this.world.storage.claimRoom(ENTRY_BYTES)) return this.commitUnlogged(row, batch, onDone);
     const record = this.recordOf(row);
     const head = this.log.append(batch, row, before, after);
     // With an entry for each leaf the log is as large as the trees, so to save them costs no more than it did.
@@ -259,9 +261,16 @@ export class SavedTrees {
       const { savedAt } = record;
       if (!isDoubted(record) && savedAt?.id === goal.id && savedAt.index >= goal.index) continue;
       if (record.pendingUnlogged > 0 || !this.isKnown(this.stretchOf(record))) this.wantRound();
+      else if (savedAt === undefined && !this.claimRoomFor(record)) this.wantRound();
       // A start finds out at no cost that a partition without a record is empty.
       else if (savedAt !== undefined || isDoubted(record) || !this.isEmpty(record)) yield record;
     }
+  }
+
+  /** A record that replaces none must leave the disk's reserve to the deletes. */
+  private claimRoomFor(record: RecordState): boolean {
+    const bytes = this.leaves.perPartition * SUM_WORDS * Uint32Array.BYTES_PER_ELEMENT;
+    return this.isEmpty(record) || this.world.storage.claimRoom(bytes);
   }
 
   /** Saves leaves as they are now. The entries of pending rows lie behind the position, so these need not wait. */
