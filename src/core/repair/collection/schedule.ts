@@ -95,7 +95,7 @@ export class Schedule {
     const basis = `${layout.version} ${hybridClock.actor} ${storage.identity()} ${hybridClock.upgradedAtUs}`;
     if (basis === this.progress.basis) return;
     // The entries that exist are collected first, which makes room for the missing ones.
-    if (basis + INCOMPLETE === this.progress.basis && !(this.isWalked && storage.claimRoom(ENTRY_BYTES))) return;
+    if (basis + INCOMPLETE === this.progress.basis && !this.hasRoomToBeginAnew()) return;
     this.progress.basis = basis;
     this.beginAnew();
   }
@@ -135,6 +135,11 @@ export class Schedule {
     if (!this.parts.storage.claimRoom(ENTRY_BYTES)) return ++this.entriesWithoutRoom <= SPARE_ENTRIES;
     this.entriesWithoutRoom = 0;
     return true;
+  }
+
+  /** A new generation voids the votes that would free the disk. So while any wait, it needs room beyond the reserve. */
+  private hasRoomToBeginAnew(): boolean {
+    return this.isWalked && this.parts.storage.claimRoom(this.progress.batchedRows > 0 ? 2 * ENTRY_BYTES : ENTRY_BYTES);
   }
 
   private noteIncomplete(): Write {
