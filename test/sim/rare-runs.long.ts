@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ROWS_BEFORE_FEED } from "../../src/core/feed/journals.js";
 import { cellOf } from "../../src/sim/cells.js";
 import { CURSOR_EXPIRED } from "../../src/sim/feed-reader.js";
 import type { Fault, LayoutOrder, Operation, Shape, Step } from "../../src/sim/script/script.js";
@@ -157,13 +158,18 @@ test("a feed may deliver an earlier delete of a key whose value has expired and 
 });
 
 test("a cursor may expire when a new disk has stored a write before it heard of the feed", () => {
-  const { probes } = passing(
-    { ...WITH_LOG, ...WITH_FEEDS, nodes: 3 },
-    strike(30_000, "wipe", { kind: "wipe", node: 2 }, { kind: "start", node: 2 }),
-    Array.from({ length: 50 }, (_, index) => request(30_000 + index, "put")),
-    request(40_000, "read"),
-  );
-  assert.ok(probes.includes(CURSOR_EXPIRED));
+  // The write must outrun the cluster log, so several moments are tried.
+  const runs = [0, 1, 2, 3, 4, 5]
+    .map((count) => 30_000 + 37 * count)
+    .map((atMs) =>
+      passing(
+        { ...WITH_LOG, ...WITH_FEEDS, nodes: 3 },
+        strike(atMs, "wipe", { kind: "wipe", node: 2 }, { kind: "start", node: 2 }),
+        Array.from({ length: 50 }, (_, index) => request(atMs + index, "put")),
+        request(40_000, "read"),
+      ),
+    );
+  assert.ok(runs.some(({ probes, trace }) => probes.includes(CURSOR_EXPIRED) && trace.includes(ROWS_BEFORE_FEED)));
 });
 
 test("a cursor may expire if it was taken without a node, right after the start of its feed", () => {

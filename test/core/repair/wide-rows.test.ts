@@ -305,6 +305,8 @@ test("a new disk does not get ready from peers that cannot read all cells", () =
   const { cluster } = row;
   for (const id of ["n1", "n2"]) {
     cluster.crash(id);
+    // After a power cut the node reads all rows, and so knows of the damage.
+    cluster.losePower(id, 0);
     cluster.disk(id).damage(row.records[1000]?.key as Uint8Array);
   }
   row.replaceDisk("n3");

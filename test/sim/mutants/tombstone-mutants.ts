@@ -75,6 +75,7 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
     needs: forgets,
     edits: [
       { file: COLLECTION, find: "owners.every(isAlive)", replace: "owners.some(isAlive)" },
+      { file: "core/repair/tombstone-poll.js", find: "?.voters.get(node)", replace: "?.voters.get(node) ?? 0n" },
       {
         file: "core/repair/tombstone-poll.js",
         find: "candidate.owners.every((owner)",
@@ -129,9 +130,18 @@ export const REAPER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "stripped-by-uncompared-clock",
-    defect: "a node leads votes before it has compared its clock",
+    defect: "a node strips values before it has compared its clock",
     killedBy: [LEFTOVERS_TEST, "a sole replica"],
-    edits: [{ file: COLLECTION, find: "if (!this.parts.isClockCompared())", replace: "if (false)" }],
+    edits: [
+      { file: COLLECTION, find: "if (!this.parts.isClockCompared())", replace: "if (false)" },
+      { file: STRIP, find: "parts.isClockTrustedSince(written.timeUs)", replace: "true" },
+    ],
+  },
+  {
+    name: "stripped-by-lone-clock",
+    defect: "a node without peers strips values although its clock may have been set",
+    killedBy: [VOTES_TEST, "a lone node"],
+    edits: [{ file: STRIP, find: "parts.isClockTrustedSince(written.timeUs)", replace: "true" }],
   },
   {
     name: "pending-write-loses-entry",
