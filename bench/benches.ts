@@ -113,6 +113,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "how long a node takes to start, and its idle memory",
       load: () => import("./membership/start-time.js"),
     },
+    release: {
+      purpose: "CPU time of a get and a put, and the hedged tail, beside the last release (needs git's history)",
+      load: () => import("./release/release.js"),
+    },
     soak: {
       purpose: "whether files, dead records, memory and p99 level off in 30 minutes of mixed load with restarts",
       load: () => import("./soak/soak.js"),

@@ -46,7 +46,16 @@ export async function rest(
 
 /** The bytes that these processes have sent to disks; undefined if one cannot be read. */
 export function writtenBytes(pids: readonly (number | undefined)[]): number | undefined {
-  const each = pids.map((pid) => Number(/^write_bytes: (\d+)/m.exec(read(`/proc/${pid}/io`) ?? "")?.[1]));
+  return diskBytes(pids, /^write_bytes: (\d+)/m);
+}
+
+/** The bytes that these processes have read from disks, and not from the page cache; undefined if one cannot be read. */
+export function readBytes(pids: readonly (number | undefined)[]): number | undefined {
+  return diskBytes(pids, /^read_bytes: (\d+)/m);
+}
+
+function diskBytes(pids: readonly (number | undefined)[], line: RegExp): number | undefined {
+  const each = pids.map((pid) => Number(line.exec(read(`/proc/${pid}/io`) ?? "")?.[1]));
   return each.some(Number.isNaN) ? undefined : each.reduce((sum, bytes) => sum + bytes, 0);
 }
 

@@ -70,7 +70,7 @@ function folderOf(commit: string): string {
 
 /** The folder gets its name last, so that a run that is interrupted leaves nothing that looks complete. */
 function compile(commit: string): void {
-  const folder = `${folderOf(commit)}.partial`;
+  const folder = `${folderOf(commit)}.partial-${process.pid}`;
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder, { recursive: true });
   const paths = ["package.json", "tsconfig.json", "src", "test"];
@@ -87,5 +87,7 @@ function compile(commit: string): void {
   const filter = (file: string) => !file.endsWith(".ts");
   if (existsSync(web)) cpSync(web, join(folder, "dist", "src", "web"), { recursive: true, filter });
   for (const sources of ["src", "test"]) rmSync(join(folder, sources), { recursive: true });
-  renameSync(folder, folderOf(commit));
+  // Another process may have compiled the same release meanwhile.
+  if (existsSync(folderOf(commit))) rmSync(folder, { recursive: true });
+  else renameSync(folder, folderOf(commit));
 }
