@@ -28,6 +28,9 @@ test("a bench that is killed leaves no process and no folder behind", { skip }, 
     const bench = spawn(process.execPath, [RUN, REDIS], { env: { ...process.env, TMPDIR: path } });
     keep({ close: async () => void bench.kill("SIGKILL") });
     await once(bench.stderr, "data");
+    // The bench starts a client right after that line. When it sleeps again, it has told its cleanup process of it.
+    const hasClient = () => descendantsOf(bench.pid as number).some((pid) => statOf(pid).includes("(redis-benchmark)"));
+    await eventually(() => hasClient() && statOf(bench.pid as number).includes(") S "));
     const processes = descendantsOf(bench.pid as number);
     assert.ok(processes.length >= 6, "three nodes and three servers of Redis run");
     bench.kill("SIGKILL");
@@ -42,9 +45,13 @@ function descendantsOf(pid: number): number[] {
 
 /** A process that has ended stays listed, in the state Z, until its new parent has collected it. */
 function isRunning(pid: number): boolean {
+  return /\) [^Z] /.test(statOf(pid));
+}
+
+function statOf(pid: number): string {
   try {
-    return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
+    return readFileSync(`/proc/${pid}/stat`, "utf8");
   } catch {
-    return false;
+    return "";
   }
 }

@@ -17,7 +17,7 @@ const checkout = fileURLToPath(new URL("../../../", import.meta.url));
 const folder = realpathSync(mkdtempSync(join(tmpdir(), "murmur-fresh-")));
 const project = join(folder, "shop");
 const modules = join(project, "node_modules");
-const QUIET = ["--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
+const QUIET = ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
 let ports: readonly number[];
 
 /** Without the variables that `npm run` has set for this checkout. */
