@@ -4,21 +4,25 @@
  */
 import "../server/system/v8-flags.js";
 import { get } from "node:http";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import type { RunningNode } from "../server/start.js";
 import { FaultTransport } from "./fault-transport.js";
 import type { NodeMessage, Numbered, StartMessage, View } from "./node-messages.js";
+
+type ClusterFileModule = typeof import("../server/cluster-file/cluster-file.js");
 
 function send(message: NodeMessage): void {
   // Errors are ignored: when the channel has just closed, "disconnect" ends this process.
   process.send?.(message, undefined, undefined, () => {});
 }
 
-async function begin({ version, faults, token, ...start }: StartMessage): Promise<void> {
-  // Imported only now, because static imports are all loaded before V8 has its flags.
-  const { startNode, VERSION } = await import("../server/start.js");
-  const { loadClusterFile, mistakeLine } = await import("../server/cluster-file/cluster-file.js");
-  const { openLog } = await import("../server/system/log.js");
+function begin({ version, faults, token, ...start }: StartMessage): void {
+  // Static imports would be loaded before V8 has its flags, and `import()` takes a sixth more CPU time than `require`.
+  const require = createRequire(import.meta.url);
+  const { startNode, VERSION }: typeof import("../server/start.js") = require("../server/start.js");
+  const { loadClusterFile, mistakeLine }: ClusterFileModule = require("../server/cluster-file/cluster-file.js");
+  const { openLog }: typeof import("../server/system/log.js") = require("../server/system/log.js");
   const { id, dataDir } = start;
   // If this release was installed while the test ran, the test has the settings in the form of its own release.
   const config = version === VERSION ? start.config : loadClusterFile(join(dataDir, "../../cluster.yaml"));
@@ -76,5 +80,5 @@ function look(httpUrl: string, token: string | undefined, onViews: (views: reado
 process.once("disconnect", () => process.exit(0));
 // Ctrl-C sends a signal to all processes of the group, but the test decides when its nodes end.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => {});
-if (process.connected) process.once("message", (message) => void begin(message as StartMessage));
+if (process.connected) process.once("message", (message) => begin(message as StartMessage));
 else process.exit(0);
