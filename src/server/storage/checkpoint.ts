@@ -45,6 +45,8 @@ export class Checkpointer {
     private readonly walBytesMax: number,
     gate: Int32Array,
     private readonly log: Log | undefined,
+    /** Called after the last pass of each checkpoint, before the next group. */
+    private readonly onCheckpoint: () => void,
   ) {
     this.thread = new CheckpointThread({ file: files.file, gate }, (result) => this.onPass(result), log);
     this.startAtBytes = walBytesMax;
@@ -140,6 +142,7 @@ export class Checkpointer {
     this.phase = "idle";
     // After an incomplete pass the next one starts when the WAL has grown by the limit again, not after every group.
     this.startAtBytes = complete ? this.walBytesMax : this.bytes + this.walBytesMax;
+    this.onCheckpoint();
     const group = this.heldGroup;
     this.heldGroup = undefined;
     if (group !== undefined) this.beforeGroup(group);

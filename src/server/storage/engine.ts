@@ -92,10 +92,11 @@ export class WalEngine implements StorageEngine {
     const reader = connect(this.files.file);
     reader.pragma(`cache_size = -${BEFORE_CACHE_KIB}`);
     this.before = new Table(reader);
-    this.checkpoints = new Checkpointer(this.files, limits.walBytesMax, gate, log);
+    // SQLite begins the WAL anew only for a writer whose snapshot is from after the checkpoint.
+    this.checkpoints = new Checkpointer(this.files, limits.walBytesMax, gate, log, () => this.written.openLazily());
     // A killed process may have left a long WAL; it was synced at opening.
     this.checkpoints.afterGroup(this.written.walFrames());
-    this.written.open();
+    this.written.openLazily();
   }
 
   /** Starts the thread of checkpoints now, while its files are still those of this release. */
@@ -151,7 +152,7 @@ export class WalEngine implements StorageEngine {
       if (spare <= 0) this.checkpoints.passSoon();
       this.written.close();
       const frames = this.written.walFrames();
-      this.written.open();
+      this.written.openLazily();
       this.checkpoints.afterGroup(frames);
       onDone();
     });
@@ -187,7 +188,7 @@ export class WalEngine implements StorageEngine {
     if (mustSync) this.before.open();
     const error = this.written.apply(rows);
     const frames = this.written.walFrames();
-    this.written.open();
+    this.written.openLazily();
     const end = () => {
       this.before.close();
       this.isSyncing = false;

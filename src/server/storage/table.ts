@@ -15,7 +15,7 @@
  */
 import { type Row, type ScanOrder, StorageDamage, type StorageError, type Write } from "../../core/ports.js";
 import { compareBytes } from "../../util/bytes.js";
-import { commitErrorOf, damageOf } from "./errors.js";
+import { commitErrorOf, damageOf, errorCode } from "./errors.js";
 import { hasLargeTable, raiseFormat, tableFormatOf } from "./format.js";
 import type { Connection } from "./open.js";
 
@@ -24,6 +24,9 @@ import type { Connection } from "./open.js";
  * page still has about ten rows.
  */
 const SMALL_BYTES_MAX = 256;
+
+/** Within a snapshot, SQLite does not wait for another process's lock, and refuses all writes once a read has met damage. */
+const UNFIT_SNAPSHOT = /^SQLITE_(BUSY|CORRUPT)/;
 
 /** An SQL expression that shows the tables `rows` and `large` as one. */
 export const JOINED = `(SELECT key, CASE typeof(value)
@@ -132,6 +135,12 @@ export class Table {
     this.touch.get();
   }
 
+  /** As `open`, but the first read takes the snapshot. That is as good for the one connection that writes. */
+  openLazily(): void {
+    this.close();
+    this.begin.run();
+  }
+
   /** Ends the snapshot, so that checkpoints can pass it. Rolls back writes that are not committed. */
   close(): void {
     // COMMIT is not used here, because it would fail again if a read has met damage.
@@ -178,15 +187,17 @@ export class Table {
     return { all: this.pageCount.get() ?? 0, free: this.freePageCount.get() ?? 0 };
   }
 
+  /** Writes within the open snapshot if there is one, because ending it and taking another costs file locks. */
   private transact(change: () => void): StorageError | undefined {
-    this.close();
+    const hasSnapshot = this.connection.inTransaction;
     try {
-      this.beginWrite.run();
+      if (!hasSnapshot) this.beginWrite.run();
       change();
       this.commit.run();
       return undefined;
     } catch (error) {
       this.close();
+      if (hasSnapshot && UNFIT_SNAPSHOT.test(errorCode(error))) return this.transact(change);
       return commitErrorOf(this.connection.name, error);
     }
   }
