@@ -51,8 +51,11 @@ interface FrameSocket {
 
 /** Writes payloads as frames with one system call. */
 export function writeFrames(socket: FrameSocket, payloads: readonly Uint8Array[]): void {
+  const buffers = packFrames(payloads);
+  // A corked socket takes a slower path through Node's streams.
+  if (buffers.length === 1) return void socket.write(buffers[0] as Buffer);
   socket.cork();
-  for (const buffer of packFrames(payloads)) socket.write(buffer);
+  for (const buffer of buffers) socket.write(buffer);
   socket.uncork();
 }
 

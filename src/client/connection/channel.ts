@@ -8,6 +8,7 @@
 import { type Agent, request } from "node:http";
 import type { Socket } from "node:net";
 import { performance } from "node:perf_hooks";
+import { setImmediate } from "node:timers";
 import { NO_BYTES } from "../../util/bytes.js";
 import { FrameParser, writeFrames } from "../../util/frames.js";
 import {
@@ -268,9 +269,12 @@ class Connection {
     if (this.isLeaving && this.pending.size === 0 && this.ready.length === 0) this.socket.end();
   }
 
-  /** Requests of one step of the event loop leave together. */
+  /**
+   * Requests of one pass of the event loop leave together. The answers of all nodes are read first, so that the requests
+   * which follow from them cost each node one system call and one wake-up.
+   */
   private write(payload: Uint8Array): void {
-    if (this.ready.length === 0) process.nextTick(() => this.release());
+    if (this.ready.length === 0) setImmediate(() => this.release());
     this.ready.push(payload);
   }
 

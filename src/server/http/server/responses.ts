@@ -40,7 +40,9 @@ export function sendTogether(
   headers: string[],
   body?: Uint8Array | string,
 ): void {
-  if (begin(edge, response, status, headers)) edge.answerBatch.end(response, body);
+  // A connection with frames gathers its answers itself.
+  if (response instanceof FramedAnswer) send(edge, response, status, headers, body);
+  else if (begin(edge, response, status, headers)) edge.answerBatch.end(response, body);
 }
 
 /** Writes the head of an answer. Returns false if the client has left. */
