@@ -116,6 +116,7 @@ export class KnownNodes {
     const learned = new Map(usable.map(({ node, host, http }) => [node, this.endpointAt(urlOf(host, http), byUrl)]));
     this.ring = new RingView(cluster, ring, (id) => learned.get(id));
     this.byUrl = byUrl;
+    for (const [id, endpoint] of learned) endpoint.id = id;
     this.datacenterProblem = near.length === 0 ? datacenterProblemOf(this.datacenter, cluster.nodes) : undefined;
     for (const endpoint of this.given) if ([...learned.values()].includes(endpoint)) this.givenMembers.add(endpoint);
     const fit = this.given.filter((endpoint) => !far.has(endpoint.url) && !this.givenMembers.has(endpoint));

@@ -109,6 +109,8 @@ const ESTIMATE_LIFE_MS = 50;
  * the node is overdue and others are preferred. When the answer comes, its latency is recorded.
  */
 export class Endpoint {
+  /** The node's name in the cluster; undefined until the ring is learned. */
+  id: string | undefined;
   /** Unanswered requests that are not about a single key. */
   callsPending = 0;
   /** Called when an answer names another step of the cluster than the answers before it. */
@@ -142,8 +144,13 @@ export class Endpoint {
   health(nowMs: number): Health {
     if (this.breaker.state !== "closed") return HEALTH.out;
     if (nowMs < this.restUntilMs) return HEALTH.resting;
-    const isOverdue = this.late.size > 0 || this.oldestAgeMs(nowMs) > this.lateAfterMs(nowMs);
+    const isOverdue = this.isLate || this.oldestAgeMs(nowMs) > this.lateAfterMs(nowMs);
     return isOverdue ? HEALTH.overdue : HEALTH.ready;
+  }
+
+  /** Whether a request to this node was due to be hedged, and is still unanswered. */
+  get isLate(): boolean {
+    return this.late.size > 0;
   }
 
   /** How much longer the node rests. */

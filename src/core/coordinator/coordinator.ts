@@ -137,15 +137,16 @@ export interface RowLocation {
 export function locate(
   parts: CoordinatorParts,
   { bucket, key, sort = NO_BYTES }: Pick<ReadRequest, "bucket" | "key" | "sort">,
+  lateNode?: NodeId,
 ): RowLocation {
   const { ring } = parts;
   const placement = ring.placementOf(bucket);
   const row = encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
-  return locateRow(parts, row);
+  return locateRow(parts, row, lateNode);
 }
 
-/** The owners of a row, or of a position. */
-export function locateRow(parts: CoordinatorParts, row: Uint8Array): RowLocation {
+/** The owners of a row, or of a position. For `lateNode`, see `ReadRequest`. */
+export function locateRow(parts: CoordinatorParts, row: Uint8Array, lateNode?: NodeId): RowLocation {
   const { ring } = parts;
   const nowMs = parts.clock.nowMs();
   const canHedge = parts.budget.canSpend;
@@ -153,7 +154,7 @@ export function locateRow(parts: CoordinatorParts, row: Uint8Array): RowLocation
     node,
     datacenter: ring.datacenterOf(node),
     alive: parts.isAlive(node),
-    avoided: node !== parts.self && parts.latencies.isAvoided(node, nowMs, canHedge),
+    avoided: node !== parts.self && (node === lateNode || parts.latencies.isAvoided(node, nowMs, canHedge)),
   });
   const [asked = [], other] = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
   return { row, owners: asked.map(ownerOf), otherLayoutOwners: other?.map(ownerOf) };
@@ -217,6 +218,8 @@ export interface ReadRequest {
   readonly readRepair: boolean;
   /** Whether the caller looks at parts of a collection only. The view is then that of `Lattice.viewInParts`. */
   readonly isInParts?: boolean | undefined;
+  /** A node for which the client has waited in vain. Other owners are asked first, or the read would wait for it twice. */
+  readonly lateNode?: NodeId | undefined;
   /** How often the read has waited to begin again; see `Restarts` in quorum-request.ts. */
   readonly restarts?: number;
   readonly known?: KnownStates | undefined;

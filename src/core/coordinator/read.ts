@@ -66,7 +66,7 @@ export function readState(
 ): void {
   const refusal = refusalOf(parts, request, parts.refusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
-  const { row, owners, otherLayoutOwners } = locate(parts, request);
+  const { row, owners, otherLayoutOwners } = locate(parts, request, request.lateNode);
   const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? otherLayoutOwners : undefined);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
   const needsOnlySelf =

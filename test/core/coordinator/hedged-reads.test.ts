@@ -283,3 +283,16 @@ test("a listing cancels requests to a replica that stands still, and counts thos
   // It executes those that it reads before their cancellation has come.
   assert.ok(hedgesOf(cluster, "cancelled") > 0);
 });
+
+test("a node that the client has found late is asked last, but still counts", () => {
+  const cluster = clusterOf();
+  const asked = (lateNode: string, level: ReadRequest["level"] = "QUORUM") => {
+    const outcome = cluster.read("n1", { ...requestOf("ada", hedgeOf("never")), lateNode, level });
+    assert.ok(outcome.ok);
+    return outcome.replicas.map(({ node }) => node);
+  };
+  assert.deepEqual(asked("n2"), ["n1", "n3"]);
+  assert.deepEqual(asked("n3"), ["n1", "n2"]);
+  assert.deepEqual(asked("n2", "ALL"), ["n1", "n3", "n2"]);
+  assert.deepEqual(asked("n1"), asked("nobody"));
+});

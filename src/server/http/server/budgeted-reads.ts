@@ -206,9 +206,9 @@ function within<Request extends Timed>(request: Request, allowance: Allowance, w
 
 /** Does what `within` does, with each field by its name, which is faster. */
 function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number): ReadRequest {
-  const { bucket, key, sort, level, hedge, readRepair, isInParts } = request;
+  const { bucket, key, sort, level, hedge, readRepair, isInParts, lateNode } = request;
   const deadlineMs = timeLeftMs(request.deadlineMs, waitedMs);
-  return { bucket, key, sort, level, deadlineMs, hedge, readRepair, isInParts, allowance };
+  return { bucket, key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode, allowance };
 }
 
 export function noRoom(level: ReadRequest["level"] = "QUORUM"): Failed {

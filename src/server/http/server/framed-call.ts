@@ -59,6 +59,7 @@ const UNSET: IncomingHttpHeaders = {
   "murmur-began": undefined,
   "murmur-context": undefined,
   "murmur-delete": undefined,
+  "murmur-late": undefined,
 };
 
 /** Headers for browsers and caches, which nobody behind a frame needs, and the length, which the frame has. */
