@@ -69,6 +69,7 @@ export interface Transport {
 export const ABILITIES = [
   "agreed-expiry", // agreed states with an expiry, and proposers that delete values which are due
   "agreement", // core/rpc/agreement-messages.ts
+  "array-indexes", // indexes with a field such as `tags[]`
   "clear", // the marks of cleared ranges (core/crdt/clear-mark.ts), and core/rpc/clear-messages.ts
   "clock-check", // the message of that name
   "disk-news", // the field `disk` of a sync

@@ -230,7 +230,7 @@ const REPAIR: Metrics = {
     {
       bucket: "the bucket of the index",
       index: "the name of the index",
-      reason: "one of not-json or missing-field or not-scalar",
+      reason: "one of not-json or missing-field or not-scalar or not-array or too-many-elements",
     },
   ),
   murmur_index_reads_total: counter(
