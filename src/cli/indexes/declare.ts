@@ -30,6 +30,7 @@ export function addIndexCommands(program: Command, onExit: OnExit): void {
   const create = declare(index, "create", "create an index, and wait until it is built; the bucket may have data", [
     "murmur index create users byEmail email",
     "murmur index create orders byCustomer customer.id,-createdAt",
+    "murmur index create posts byTag 'tags[]'      # by any element of the array",
   ])
     .argument("<bucket>")
     .argument("<name>")

@@ -2,7 +2,7 @@
  * `murmur index create`, `list` and `drop`.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { indexFault, indexNameFault } from "../../core/config/index-definition.js";
+import { INDEX_ELEMENTS_MAX, indexFault, indexNameFault, isOnArray } from "../../core/config/index-definition.js";
 import type { ChangedIndex, IndexesReport, IndexReport } from "../../server/http/reports/index-reports.js";
 import { list } from "../../util/words.js";
 import { checkBucket } from "../arguments.js";
@@ -104,12 +104,14 @@ function rowOf({ bucket, name, fields, state, progress, nodes }: IndexReport): s
   return [bucket, name, fields.map(shown).join(","), stateText, sumOf("entries"), sumOf("unindexed")];
 }
 
-function sayUnindexed({ bucket, name, nodes }: IndexReport): void {
+function sayUnindexed({ bucket, name, fields, nodes }: IndexReport): void {
   const example = nodes.find((node) => node.unindexed > 0 && node.unindexedExample)?.unindexedExample;
   if (example === undefined) return;
   const key = `the key ${shown(example.key ?? `base64url:${example.key64}`)}`;
   const place = example.sort === undefined ? key : `the cell ${shown(example.sort)} of ${key}`;
   say(`${bucket} ${name} does not find values that are not application/json or lack a field, such as ${place}`);
+  if (isOnArray({ fields })) say(`nor those whose array is empty, or has more than ${INDEX_ELEMENTS_MAX} elements`);
+  else say("if a field is an array, index its elements, as in 'tags[]'");
 }
 
 function sayMissing(missing: IndexesReport["missing"]): void {

@@ -6,13 +6,16 @@
  */
 
 import { jitter } from "../../util/seeded-random.js";
-import { declarationsOf } from "../config/bucket-features.js";
+import { declarationsOf, hasArrayIndex } from "../config/bucket-features.js";
+import { isOnArray } from "../config/index-definition.js";
 import type { Limits } from "../config/limits.js";
-import type { Cancel, NodeId, World } from "../ports.js";
+import type { Ability, Cancel, NodeId, World } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
+import type { Topology } from "../ring/topology.js";
 import { firstTopology, type Progress } from "../ring/topology.js";
 import type { MessageOf, Reply } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
+import type { FeatureChange } from "./alter.js";
 import { RaftDriver } from "./driver.js";
 import { decode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
@@ -148,14 +151,33 @@ export class ClusterLog {
    * at it, or would write without entries. After the first such command, handshakes keep those nodes out.
    */
   get alterRefusal(): string | undefined {
-    const { self, world } = this.parts;
     const topology = this.state?.topology;
     if (topology === undefined) return this.whyNoState;
     if (topology.features !== undefined) return undefined;
-    const can = (node: NodeId) => world.transport.can?.(node, "feed") && world.transport.can(node, "indexes");
+    return this.refusalWithout(
+      ["feed", "indexes"],
+      topology,
+      "feeds and indexes need release 0.3.0 or later on all nodes",
+    );
+  }
+
+  /** The same for the first index on an array. One that all files declare needs no check: earlier releases refuse the file. */
+  private arrayRefusal(changes: readonly FeatureChange[]): string | undefined {
+    const topology = this.state?.topology;
+    if (topology === undefined || hasArrayIndex(topology.features)) return undefined;
+    if (!changes.some((change) => change.kind === "create-index" && isOnArray(change))) return undefined;
+    return this.refusalWithout(
+      ["array-indexes"],
+      topology,
+      "an index on an array needs release 0.4.0 or later on all nodes",
+    );
+  }
+
+  private refusalWithout(abilities: readonly Ability[], topology: Topology, needed: string): string | undefined {
+    const { self, world } = this.parts;
+    const can = (node: NodeId) => abilities.every((ability) => world.transport.can?.(node, ability));
     const unable = [...new Set([...livingNodesOf(topology), ...this.nodes()])].filter((it) => it !== self && !can(it));
     const earlier = unable.filter((node) => this.nodes().includes(node));
-    const needed = "feeds and indexes need release 0.3.0 or later on all nodes";
     if (earlier.length > 0) return `${needed}, and an earlier release runs on ${earlier.join(", ")}: upgrade it first`;
     if (unable.length === 0) return undefined;
     return `${needed}, and only a node that answers can show that: start or upgrade ${unable.join(", ")}`;
@@ -279,7 +301,7 @@ export class ClusterLog {
 
   propose(command: Command, after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
     if (command.kind === "cancel" && command.aboveUs === undefined) return this.cancel(after, by, done);
-    const refusal = command.kind === "alter" ? this.alterRefusal : undefined;
+    const refusal = command.kind === "alter" ? (this.arrayRefusal(command.changes) ?? this.alterRefusal) : undefined;
     if (refusal !== undefined) return done({ kind: "refused", message: refusal });
     const decision: Decision = { ...command, ...this.attribution(by), after, id: this.parts.world.random.u32() };
     const attempt = () => {

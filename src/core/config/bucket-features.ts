@@ -3,6 +3,7 @@
  * the cluster log decides which there are (cluster-log/alter.ts). A cluster file only declares which it wants.
  */
 import type { BucketConfig } from "./cluster.js";
+import { isOnArray } from "./index-definition.js";
 
 interface Feature {
   /** The number under which nodes store the feature's entries. No other feed or index of the cluster ever gets it. */
@@ -31,6 +32,10 @@ export interface BucketFeatures {
 export type Features = ReadonlyMap<string, BucketFeatures>;
 
 export const NO_FEATURES: Features = new Map();
+
+export function hasArrayIndex(features: Features = NO_FEATURES): boolean {
+  return [...features.values()].some(({ indexes }) => indexes.some(isOnArray));
+}
 
 /** What one cluster file says about feeds and indexes, by bucket. A bucket of which it says nothing has no entry. */
 export type Declarations = ReadonlyMap<string, Pick<BucketConfig, "feed" | "indexes">>;

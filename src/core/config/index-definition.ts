@@ -2,7 +2,7 @@
  * The definition of a secondary index: its name, its fields, and the types of buckets that may have one.
  *
  * Users write a field as a path into a JSON value, such as `customer.id`. A minus before it orders the field downwards.
- * Fields are stored and sent in this written form.
+ * `tags[]` is each element of an array, and `items[].sku` a field of each element. Fields are stored and sent in this written form.
  */
 import { utf8 } from "../../util/bytes.js";
 import type { BucketConfig } from "./cluster.js";
@@ -11,14 +11,19 @@ import type { BucketConfig } from "./cluster.js";
 export const INDEXES_MAX = 8;
 /** The most fields of one index. */
 export const INDEX_FIELDS_MAX = 4;
+/** The most elements of an indexed array. Stored entries depend on it, so all nodes and releases must have the same. */
+export const INDEX_ELEMENTS_MAX = 256;
 const FIELD_BYTES_MAX = 128;
 
 export const INDEX_NAME = /^[A-Za-z][A-Za-z0-9_-]{0,63}$/;
 const DESCENDING = "-";
+const EACH = "[]";
 
 export interface IndexField {
-  /** The names of the properties that lead from a JSON value to the field. */
+  /** The names of the properties that lead from a JSON value to the field, or to its array. */
   readonly path: readonly string[];
+  /** The names that lead on from each element of the array. It is undefined if the field is in no array. */
+  readonly inElement: readonly string[] | undefined;
   readonly isDescending: boolean;
 }
 
@@ -31,7 +36,18 @@ export function parseFields(fields: readonly string[]): readonly IndexField[] {
 
 function parseField(field: string): IndexField {
   const isDescending = field.startsWith(DESCENDING);
-  return { path: field.slice(isDescending ? DESCENDING.length : 0).split("."), isDescending };
+  const [outer = "", inner] = field.slice(isDescending ? DESCENDING.length : 0).split(EACH);
+  return { path: outer.split("."), inElement: inner?.split(".").slice(1), isDescending };
+}
+
+/** A field as users write it, without its direction. */
+export function fieldName({ path, inElement }: IndexField): string {
+  return path.join(".") + (inElement === undefined ? "" : [EACH, ...inElement].join("."));
+}
+
+/** Whether an index has an entry for each element of an array. Releases before 0.4.0 refuse to create such an index. */
+export function isOnArray({ fields }: { readonly fields: readonly string[] }): boolean {
+  return fields.some((field) => field.includes(EACH));
 }
 
 /** What is wrong with the name of an index, or undefined if nothing is. */
@@ -48,23 +64,28 @@ export function indexFault(name: string, fields: readonly string[]): string | un
   }
   const paths = new Set<string>();
   for (const field of fields) {
-    const path = parseField(field).path.join(".");
+    const path = fieldName(parseField(field));
     const fault = paths.has(path) ? "is named twice" : fieldFault(field);
     if (fault !== undefined) return `the field ${JSON.stringify(field)} of the index ${name} ${fault}`;
     paths.add(path);
   }
-  return undefined;
+  // Two arrays would need an entry for each pair of their elements.
+  const arrays = new Set(parseFields(fields).flatMap(({ path, inElement }) => (inElement ? path.join(".") : [])));
+  if (arrays.size <= 1) return undefined;
+  return `the index ${name} reaches into the arrays ${[...arrays].join(" and ")}; give each array an index of its own`;
 }
 
 function fieldFault(field: string): string | undefined {
-  const { path } = parseField(field);
+  const { path: outer, inElement = [] } = parseField(field);
+  const path = [...outer, ...inElement];
   if (utf8(field).length > FIELD_BYTES_MAX) return `has more than ${FIELD_BYTES_MAX} bytes`;
   if (path.includes("")) return "has an empty name; write names with one dot between them, such as customer.id";
   if (field.includes(",")) return "has a comma; list the fields one by one";
   if (/[\p{Cc}\p{Surrogate}]/u.test(field)) return "has a control character, or half of a surrogate pair";
   if (path.some((name) => name !== name.trim())) return "has a name that begins or ends with a space";
   // An index on such a field would silently stay empty.
-  if (/\[(\d*|\*)\]/.test(field)) return "reaches into an array, which indexes cannot do; store the element in a field";
+  if (/\[(\d+|\*)\]|\[\][^.[]/.test(field)) return "reaches into an array in another way than tags[] or items[].sku";
+  if (/\[\].*\[/.test(field)) return "reaches into an array within an array; store those elements in one array";
   return path[0]?.startsWith(DESCENDING) ? "begins with more than one minus" : undefined;
 }
 

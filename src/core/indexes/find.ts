@@ -6,11 +6,14 @@
  * at the same level, and is kept only if it still has the entry's term. A page ends at a place, which means the same to
  * all nodes in any layout.
  *
+ * Several elements of an array may match. The value is returned at the first of them, which a page can tell from the value
+ * alone, without knowing the pages before it.
+ *
  * The work for one page is bounded as for a listing: after `listRowsMax` entries, or half of the deadline, the page ends
  * and says where to go on.
  */
 
-import { compareBytes, equalBytes } from "../../util/bytes.js";
+import { compareBytes } from "../../util/bytes.js";
 import { RequestTime } from "../../util/request-time.js";
 import { batch } from "../coordinator/batch.js";
 import {
@@ -29,6 +32,7 @@ import { keyOfRow, positionAfter, sortOfRow } from "../replica/rows.js";
 import type { IndexEntries, KeptIndex } from "./index-entries.js";
 import { type Candidate, type IndexScanParts, type JoinedEntries, scanIndex } from "./index-scan.js";
 import { boundsOf, type IndexQuery, jsonOfContent, matches, type TermBounds, termOf } from "./terms.js";
+import { tuplesOf } from "./tuples.js";
 
 export interface FindParts extends IndexScanParts {
   readonly indexEntries: Pick<IndexEntries, "indexesOf">;
@@ -86,8 +90,10 @@ class FindPath {
   private after: Uint8Array | undefined;
   private entriesSeen = 0;
   private valueBytes = 0;
-  /** How many candidates no longer had their term. The more there were, the more the next round asks for. */
+  /** How many candidates gave no item. The more there were, the more the next round asks for. */
   private dropped = 0;
+  /** How many of those no longer had their term. */
+  private stale = 0;
   /** How many candidates are read at once. */
   private readsMax = Number.POSITIVE_INFINITY;
 
@@ -154,7 +160,9 @@ class FindPath {
       const view = read?.view ?? lattice.view(lattice.decode(candidate.state as Uint8Array), nowMs);
       const { place, row } = candidate;
       const term = place.subarray(0, place.length - row.length);
-      if (view.contents.some((content) => this.hasTerm(content, term))) {
+      const ranks = view.contents.map((content) => this.rankOf(term, content));
+      if (ranks.every((rank) => rank === "absent")) this.stale++;
+      if (ranks.includes("first")) {
         for (const { value } of view.contents) this.valueBytes += value.length;
         if (this.valueBytes > limits.batchAnswerBytesMax && this.items.length > 0) return this.answer(this.after);
         this.items.push({ key: keyOfRow(row), sort: sortOfRow(row), view });
@@ -168,11 +176,21 @@ class FindPath {
     else clock.after(0, () => this.nextRound());
   }
 
-  private hasTerm(content: Content, term: Uint8Array): boolean {
+  /** Where a term comes among the matching terms of a value. Behind the first one, it is not looked for. */
+  private rankOf(term: Uint8Array, content: Content): "first" | "later" | "absent" {
     const { parsedFields } = this.index;
-    const json = jsonOfContent(content);
-    const present = termOf(parsedFields, json);
-    return typeof present !== "string" && equalBytes(present, term) && matches(parsedFields, this.request.query, json);
+    const { query, isReverse } = this.request;
+    const tuples = tuplesOf(parsedFields, jsonOfContent(content));
+    if (typeof tuples === "string") return "absent";
+    let isPresent = false;
+    // Arrays are often sorted, and then this order meets an earlier term at once.
+    for (const tuple of isReverse ? tuples.reverse() : tuples) {
+      if (!matches(query, tuple)) continue;
+      const order = compareBytes(termOf(parsedFields, tuple), term) * (isReverse ? -1 : 1);
+      if (order < 0 && tuples.length > 1) return "later";
+      isPresent ||= order === 0;
+    }
+    return isPresent ? "first" : "absent";
   }
 
   /** If the values did not fit into one batch, the next round reads only as many as fit even if all are the largest. */
@@ -195,7 +213,7 @@ class FindPath {
   }
 
   private answer(next: Uint8Array | undefined): void {
-    if (this.dropped > 0) this.parts.meter.count("murmur_index_stale_entries_total", undefined, this.dropped);
+    if (this.stale > 0) this.parts.meter.count("murmur_index_stale_entries_total", undefined, this.stale);
     this.done({ ok: true, items: this.items, next });
   }
 }

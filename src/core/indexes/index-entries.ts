@@ -8,7 +8,7 @@
  * have been told that this one is written.
  */
 
-import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { bytesToMapKey, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { type Features, type Index, NO_FEATURES } from "../config/bucket-features.js";
 import { type IndexField, parseFields } from "../config/index-definition.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
@@ -21,7 +21,8 @@ import { agreementKeyOf } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../replica/derived.js";
 import { bucketOfRow, encodeRecord, isRow, isSoundRecord, SPACE, stateOfRecord } from "../replica/rows.js";
-import { jsonOfContent, type NoTerm, termLength, termOf } from "./terms.js";
+import { jsonOfContent, termLength, termOf } from "./terms.js";
+import { type NoTuple, tuplesOf } from "./tuples.js";
 
 /** The storage keys of all indexes; `to` is the first key behind them. */
 export const ALL_INDEXES = { from: Uint8Array.of(SPACE.indexes), to: Uint8Array.of(SPACE.indexes + 1) };
@@ -105,16 +106,15 @@ export class IndexEntries implements Deriver {
     const oldValues = valuesIn(lattice, change.before());
     const otherValues = lattice.tag === agreed.tag ? this.valuesBeside(change) : NONE;
     for (const index of this.indexesOf(bucket)) {
-      const reasons: NoTerm[] = [];
+      const reasons: NoTuple[] = [];
       const newTerms = termsOf(index, newValues, reasons);
       if (!isAccepted) for (const reason of reasons) this.onNoTerm(index, reason);
       const oldTerms = termsOf(index, oldValues);
-      for (const term of newTerms) {
-        if (termIn(oldTerms, term)?.expiresAtMs === term.expiresAtMs) continue;
+      for (const [id, term] of newTerms) {
+        if (oldTerms.get(id)?.expiresAtMs === term.expiresAtMs) continue;
         const entry = entryOf(index, term, row);
         // The row has been given its room already. The claim makes later rows find that much less.
-        if (oldTerms.length < newTerms.length)
-          this.parts.world.storage.claimRoom(entry.key.length + entry.value.length);
+        if (oldTerms.size < newTerms.size) this.parts.world.storage.claimRoom(entry.key.length + entry.value.length);
         batch.push(entry);
       }
       // Nobody knows which entries are to go if a record cannot be read. One too many makes no answer wrong.
@@ -122,10 +122,9 @@ export class IndexEntries implements Deriver {
         batch.push(...this.parts.onDoubt(index));
         continue;
       }
-      const kept = otherValues.length === 0 ? newTerms : [...newTerms, ...termsOf(index, otherValues)];
-      for (const term of oldTerms) {
-        if (termIn(kept, term) === undefined)
-          batch.push({ key: keyAt(index.number, term.bytes, row), value: undefined });
+      const kept = otherValues.length === 0 ? newTerms : new Map([...newTerms, ...termsOf(index, otherValues)]);
+      for (const [id, term] of oldTerms) {
+        if (!kept.has(id)) batch.push({ key: keyAt(index.number, term.bytes, row), value: undefined });
       }
     }
   }
@@ -152,7 +151,7 @@ export class IndexEntries implements Deriver {
     return valuesIn(this.parts.latticeOf(bucketOfRow(key)), stateInRecord(key, record));
   }
 
-  private onNoTerm({ bucket, name }: KeptIndex, reason: NoTerm): void {
+  private onNoTerm({ bucket, name }: KeptIndex, reason: NoTuple): void {
     this.parts.world.meter.count("murmur_unindexed_values_total", { bucket, index: name, reason });
   }
 }
@@ -176,30 +175,29 @@ function valuesIn(lattice: AnyLattice, state: Uint8Array | undefined): readonly 
   }
 }
 
-/** The terms of these values, each once. For each value that has none, the reason is added to `reasons`. */
-function termsOf(index: KeptIndex, values: readonly Value[], reasons?: NoTerm[]): Term[] {
-  const terms: Term[] = [];
+/** The terms of these values, by their bytes. For each value that has none, the reason is added to `reasons`. */
+function termsOf({ parsedFields }: KeptIndex, values: readonly Value[], reasons?: NoTuple[]): Map<string, Term> {
+  const terms = new Map<string, Term>();
   for (const { json, expiresAtMs } of values) {
-    const bytes = termOf(index.parsedFields, json);
-    if (typeof bytes === "string") {
-      reasons?.push(bytes);
+    const tuples = tuplesOf(parsedFields, json);
+    if (typeof tuples === "string") {
+      reasons?.push(tuples);
       continue;
     }
-    const term = { bytes, expiresAtMs };
-    const known = termIn(terms, term);
-    if (known === undefined) terms.push(term);
-    else known.expiresAtMs = Math.max(known.expiresAtMs, expiresAtMs);
+    for (const tuple of tuples) {
+      const bytes = termOf(parsedFields, tuple);
+      const id = bytesToMapKey(bytes);
+      const known = terms.get(id);
+      if (known === undefined) terms.set(id, { bytes, expiresAtMs });
+      else known.expiresAtMs = Math.max(known.expiresAtMs, expiresAtMs);
+    }
   }
   return terms;
 }
 
-function termIn(terms: readonly Term[], { bytes }: Term): Term | undefined {
-  return terms.find((term) => equalBytes(term.bytes, bytes));
-}
-
 /** The entries that a row with these values must have. */
 export function entriesOf(index: KeptIndex, row: Uint8Array, values: readonly Value[]): Row[] {
-  return termsOf(index, values).map((term) => entryOf(index, term, row));
+  return [...termsOf(index, values).values()].map((term) => entryOf(index, term, row));
 }
 
 function entryOf({ number }: KeptIndex, { bytes, expiresAtMs }: Term, row: Uint8Array): Row {

@@ -24,7 +24,7 @@ import {
   rowOfPlace,
   type Value,
 } from "./index-entries.js";
-import { termOf } from "./terms.js";
+import { tuplesOf } from "./tuples.js";
 
 export interface SliceParts extends Pick<SyncParts, "storage" | "limits" | "ring" | "onDisorder"> {
   readonly hybridClock: { nowMs(): number };
@@ -42,6 +42,8 @@ export interface ValueCounts {
 
 /** A slice has fewer rows than other scans, because each of them is parsed, and may cause a write. */
 const SLICE_ROWS_MAX = 256;
+/** A row with an array has many entries, so a slice also ends when it has worked out this number of them. */
+const SLICE_ENTRIES_MAX = 2048;
 
 /** Where the walk over an index begins. */
 export function startOf({ number }: KeptIndex): Uint8Array {
@@ -59,6 +61,7 @@ export class IndexSlice {
   hasDamage = false;
   /** How many records the slice has compared. */
   records = 0;
+  private entries = 0;
   /** The scan that the slice makes. */
   readonly scan: Exclude<Read, Uint8Array>;
   /** Where the walk goes on if nothing is left in this space of the store. */
@@ -90,9 +93,12 @@ export class IndexSlice {
     const { from, to, rowsMax, bytesMax } = this.scan;
     if (from[0] === SPACE.rows) {
       const { rows, next, gapFrom } = readSlice(storage, from, to, this.scan);
-      this.records = rows.length;
       this.hasDamage = gapFrom !== undefined;
-      for (const { key } of rows) this.addMissing(key, true);
+      for (const { key } of rows) {
+        this.records++;
+        this.addMissing(key, true);
+        if (this.isFull) return positionAfter(key);
+      }
       return next;
     }
     try {
@@ -102,7 +108,7 @@ export class IndexSlice {
         this.records++;
         if (from[0] === SPACE.indexes) bytes += this.dropIfSurplus(record);
         else this.addMissing(rowOfAgreementKey(record.key), false);
-        if (bytes >= bytesMax || record === records.at(-1)) return positionAfter(record.key);
+        if (bytes >= bytesMax || this.isFull || record === records.at(-1)) return positionAfter(record.key);
       }
     } catch (error) {
       if (!(error instanceof StorageDamage)) throw error;
@@ -113,6 +119,16 @@ export class IndexSlice {
     return this.nextSpace;
   }
 
+  private get isFull(): boolean {
+    return this.entries >= SLICE_ENTRIES_MAX;
+  }
+
+  private entriesOf(row: Uint8Array, values: readonly Value[]): Row[] {
+    const entries = entriesOf(this.index, row, values);
+    this.entries += entries.length;
+    return entries;
+  }
+
   /** Returns the bytes of the values that it has read. */
   private dropIfSurplus({ key }: Row): number {
     const { indexEntries, storage } = this.parts;
@@ -120,7 +136,7 @@ export class IndexSlice {
     try {
       const { stored, accepted } = row === undefined ? NO_VALUES : indexEntries.valuesOf(row);
       const values = [...stored, ...accepted];
-      const isNeeded = row !== undefined && entriesOf(this.index, row, values).some((own) => equalBytes(own.key, key));
+      const isNeeded = row !== undefined && this.entriesOf(row, values).some((own) => equalBytes(own.key, key));
       if (!isNeeded && storage.latest(key) !== undefined) this.writes.push({ key, value: undefined });
       return values.reduce((sum, { bytes }) => sum + bytes, 0);
     } catch (error) {
@@ -134,7 +150,7 @@ export class IndexSlice {
     if (bucketOfRow(row) !== this.index.bucket) return;
     try {
       const { stored, accepted } = indexEntries.valuesOf(row);
-      for (const entry of entriesOf(this.index, row, [...stored, ...accepted])) {
+      for (const entry of this.entriesOf(row, [...stored, ...accepted])) {
         const present = storage.latest(entry.key);
         if (present === undefined || !equalBytes(present, entry.value)) this.writes.push(entry);
       }
@@ -148,7 +164,7 @@ export class IndexSlice {
     const { counts } = this;
     for (const { json, expiresAtMs } of values) {
       if (expiresAtMs <= this.parts.hybridClock.nowMs()) continue;
-      if (typeof termOf(this.index.parsedFields, json) !== "string") counts.indexed++;
+      if (typeof tuplesOf(this.index.parsedFields, json) !== "string") counts.indexed++;
       else if (counts.unindexed++ === 0) counts.example = Uint8Array.from(row);
     }
   }

@@ -19,14 +19,11 @@ import { compareBytes, textOf, utf8, Writer } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { counted } from "../../util/words.js";
-import { INDEX_FIELDS_MAX, type IndexField } from "../config/index-definition.js";
+import { fieldName, INDEX_FIELDS_MAX, type IndexField } from "../config/index-definition.js";
 import type { Content } from "../crdt/lattice.js";
 
 /** The values of fields that an index can have, in the order of their types. */
 export type FieldValue = null | boolean | number | string;
-
-/** Why a value has no term. `not-scalar` means that a field is an object or an array. */
-export type NoTerm = "not-json" | "missing-field" | "not-scalar";
 
 export interface IndexQuery {
   /** The values of the first fields of the index. */
@@ -68,16 +65,10 @@ export function jsonOfContent({ contentType, value }: Pick<Content, "contentType
   }
 }
 
-/** The term of a result of `jsonOfContent` in an index with these fields, or the reason why it has none. */
-export function termOf(fields: readonly IndexField[], json: unknown): Uint8Array | NoTerm {
-  if (json === undefined) return "not-json";
+/** The term of a tuple (tuples.ts) in an index with these fields. */
+export function termOf(fields: readonly IndexField[], tuple: readonly FieldValue[]): Uint8Array {
   const term = new Writer(64);
-  for (const { path, isDescending } of fields) {
-    const value = valueAt(json, path);
-    if (value === undefined) return "missing-field";
-    if (!isFieldValue(value)) return "not-scalar";
-    term.raw(directed(partOf(value), isDescending));
-  }
+  for (const [at, value] of tuple.entries()) term.raw(directed(partOf(value), fields[at]?.isDescending === true));
   return term.finish();
 }
 
@@ -100,7 +91,7 @@ export function termLength(fields: readonly IndexField[], bytes: Uint8Array): nu
 /** What is wrong with a query of an index with these fields, or undefined if nothing is. */
 export function queryFault(fields: readonly IndexField[], query: IndexQuery): string | undefined {
   const { equal = [], from, to, prefix } = query;
-  const names = fields.map(({ path }) => path.join(".")).join(", ");
+  const names = fields.map(fieldName).join(", ");
   if (equal.length > fields.length) {
     return `equal has ${counted(equal.length, "value")}, but the index has only ${counted(fields.length, "field")}: ${names}`;
   }
@@ -141,12 +132,10 @@ export function boundsOf(fields: readonly IndexField[], query: IndexQuery): Term
   return { from, to: compareBytes(from, to) < 0 ? to : from };
 }
 
-/** Whether a result of `jsonOfContent` has a term in an index with these fields, and matches the query. */
-export function matches(fields: readonly IndexField[], query: IndexQuery, json: unknown): boolean {
+export function matches(query: IndexQuery, tuple: readonly FieldValue[]): boolean {
   const { equal = [], from, to, prefix } = query;
-  const values = fields.map(({ path }) => valueAt(json, path));
-  if (!values.every(isFieldValue) || equal.some((value, at) => value !== values[at])) return false;
-  const value = values[equal.length];
+  if (equal.some((value, at) => value !== tuple[at])) return false;
+  const value = tuple[equal.length];
   if (from !== undefined && !(differenceOf(value, from) >= 0)) return false;
   if (to !== undefined && !(differenceOf(value, to) < 0)) return false;
   if (prefix === undefined) return true;
@@ -175,18 +164,6 @@ function rangeOf({ from, to, prefix }: IndexQuery): { lower: Edge[]; upper: Edge
     upper.push({ start, isBehind: start.length < part.length });
   }
   return { lower, upper };
-}
-
-/** Only a value's own properties count, so a field named `constructor` or `length` is not found in every value. */
-function valueAt(json: unknown, path: readonly string[]): unknown {
-  let value = json;
-  for (const name of path) {
-    if (typeof value !== "object" || value === null || Array.isArray(value) || !Object.hasOwn(value, name)) {
-      return undefined;
-    }
-    value = (value as Record<string, unknown>)[name];
-  }
-  return value;
 }
 
 export function isFieldValue(value: unknown): value is FieldValue {

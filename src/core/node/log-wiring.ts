@@ -5,6 +5,7 @@ import { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";
 import { nodesOf } from "../cluster-log/next-command.js";
 import type { StateRecord } from "../cluster-log/records.js";
+import { hasArrayIndex } from "../config/bucket-features.js";
 import { isBarred } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
@@ -36,7 +37,11 @@ export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNod
     }
     if (step !== ring.step) world.log.info(`the layout is in the phase ${phase}`, { step });
     // A node of an earlier release would ignore the features, and write without their entries.
-    const required = state.topology.features === undefined ? [] : parts.requiredAbilities.writesFor("feed");
+    const { features } = state.topology;
+    const required = [
+      ...(features === undefined ? [] : parts.requiredAbilities.writesFor("feed")),
+      ...(hasArrayIndex(features) ? parts.requiredAbilities.writesFor("array-indexes") : []),
+    ];
     if (required.length > 0) world.storage.commit(required, () => {});
     options.onState(record);
     peers.setOthers(nodesOf(state.topology).filter((node) => node !== self));

@@ -15,9 +15,10 @@ import { ownKey, ownRecord } from "./rows.js";
 export const FORMAT_WITH_REQUIREMENTS = 4;
 /** The first release that opens format 4 ignores notes that it does not know, so later abilities need another format. */
 export const FORMAT_WITH_TRANSACTIONS = 5;
-const IN_FORMAT_4: readonly string[] = ["clear", "feed", "indexes"] satisfies Ability[];
+/** "array-indexes" bars only peers. Release 0.3.0 does its store no lasting harm: see `definitionOf` in core/indexes. */
+const IN_FORMAT_4: readonly string[] = ["array-indexes", "clear", "feed", "indexes"] satisfies Ability[];
 
-/** The lowest format that bars all releases without this ability. */
+/** The lowest format that bars the releases which must not open a store with this ability. */
 export function formatFor(ability: string): 4 | 5 {
   return IN_FORMAT_4.includes(ability) ? FORMAT_WITH_REQUIREMENTS : FORMAT_WITH_TRANSACTIONS;
 }

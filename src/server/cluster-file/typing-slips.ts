@@ -29,6 +29,11 @@ const LOOKALIKES: readonly (readonly [RegExp, name: string, remedy: string])[] =
 
 const KINDS: readonly Kind[] = [
   {
+    pattern: /(?<=[[,] *)[^\s,:[\]{}]+\[\][^\s,[\]{}]*/g,
+    sentence: (found) => `in a list in brackets, YAML needs quotes around this field: "${found}"`,
+    breaksYaml: true,
+  },
+  {
     pattern: /(?<=^ *(?:- *)*)\t(?=\s*\S)/gm,
     sentence: () => "a tab stands where the line is indented; YAML takes only spaces there",
     breaksYaml: true,

@@ -32,7 +32,12 @@ export function isAboutRemoval({ field }: Difference): boolean {
 
 /** How a node refuses a peer whose release lacks abilities that its store requires. The peer shows these words as they are. */
 export function tooOld(lacking: readonly string[]): Difference {
-  return { field: RELEASE, ours: `0.3.0 or later, since the cluster uses: ${lacking.join(", ")}`, theirs: TOO_OLD };
+  const release = lacking.includes("array-indexes") ? "0.4.0" : "0.3.0";
+  return {
+    field: RELEASE,
+    ours: `${release} or later, since the cluster uses: ${lacking.join(", ")}`,
+    theirs: TOO_OLD,
+  };
 }
 
 /** Whether this node has refused a peer for its release, which says nothing against this node. */

@@ -5,6 +5,7 @@
 import { parseFields } from "../../core/config/index-definition.js";
 import { ALL_INDEXES, expiryOfEntry, keyAt } from "../../core/indexes/index-entries.js";
 import { jsonOfContent, termOf } from "../../core/indexes/terms.js";
+import { tuplesOf } from "../../core/indexes/tuples.js";
 import { latticesOf } from "../../core/node/buckets.js";
 import type { NodeId, Row } from "../../core/ports.js";
 import { ALL_AGREEMENTS, rowOfAgreementKey } from "../../core/replica/acceptor.js";
@@ -29,11 +30,12 @@ export function wrongEntryAt(cluster: SimCluster, node: NodeId): string | undefi
     for (const { key, value } of [...recordsIn(ALL_ROWS), ...recordsIn(ALL_AGREEMENTS)]) {
       const state = bucketOfRow(key) === bucket ? stateInRecord(key, value) : undefined;
       for (const content of state === undefined ? [] : lattice.view(lattice.decode(state), 0).contents) {
-        const term = termOf(parseFields(fields), jsonOfContent(content));
-        if (typeof term === "string") continue;
-        const name = hexOf(keyAt(number, term, rowOfAgreementKey(key)));
+        const tuples = tuplesOf(parseFields(fields), jsonOfContent(content));
         const expiresAtMs = lattice.name === "agreed" ? undefined : content.expiresAtMs;
-        expected.set(name, Math.max(expected.get(name) ?? 0, expiresAtMs ?? NO_LIMIT));
+        for (const tuple of typeof tuples === "string" ? [] : tuples) {
+          const name = hexOf(keyAt(number, termOf(parseFields(fields), tuple), rowOfAgreementKey(key)));
+          expected.set(name, Math.max(expected.get(name) ?? 0, expiresAtMs ?? NO_LIMIT));
+        }
       }
     }
   }

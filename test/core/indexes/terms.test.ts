@@ -22,6 +22,7 @@ import {
   termLength,
   termOf,
 } from "../../../src/core/indexes/terms.js";
+import { type Tuple, tuplesOf } from "../../../src/core/indexes/tuples.js";
 import "../../seed.js";
 
 const RUNS = { numRuns: 1500 };
@@ -50,13 +51,17 @@ function compareValues(a: FieldValue, b: FieldValue): number {
 }
 
 function term(fields: readonly string[], json: string): Uint8Array | string {
-  return termOf(parseFields(fields), jsonOfContent({ contentType: "application/json", value: Buffer.from(json) }));
+  const tuples = tuplesOf(
+    parseFields(fields),
+    jsonOfContent({ contentType: "application/json", value: Buffer.from(json) }),
+  );
+  return typeof tuples === "string" ? tuples : termOf(parseFields(fields), tuples[0] as Tuple);
 }
 
 test("terms order as their values do, field by field, whatever is stored behind them", () => {
   const property = fc.property(directions, pairs, pairs, fc.boolean(), (fields, ours, drawn, isTie) => {
     const theirs = [isTie ? ours[0] : drawn[0], drawn[1]] as const;
-    const [a, b] = [ours, theirs].map((pair) => termOf(fields, { a: pair[0], b: pair[1] })) as [Buffer, Buffer];
+    const [a, b] = [ours, theirs].map((pair) => termOf(fields, pair)) as [Buffer, Buffer];
     const at = ours[0] === theirs[0] ? 1 : 0;
     if (ours[at] === theirs[at]) return assert.equal(Buffer.compare(a, b), 0);
     const order = Buffer.compare(Buffer.concat([a, Buffer.of(255)]), Buffer.concat([b, Buffer.of(0)]));
@@ -96,12 +101,11 @@ test("the bounds of a query have every value that matches, and others only besid
           (from === undefined || compareValues(value, from) >= 0) &&
           (to === undefined || compareValues(value, to) < 0) &&
           (prefix === undefined || pointsOf(prefix).every((point, at) => point === pointsOf(value as string)[at]));
-        const json = { a: pair[0], b: pair[1] };
-        assert.equal(matches(fields, query, json), isExpected);
+        assert.equal(matches(query, pair), isExpected);
         if (isExpected) matched++;
         else if ([from, to, prefix].some(isLong)) continue;
         for (const behind of [Buffer.of(), Buffer.of(255, 255)]) {
-          const entry = Buffer.concat([termOf(fields, json) as Uint8Array, behind]);
+          const entry = Buffer.concat([termOf(fields, pair), behind]);
           assert.equal(Buffer.compare(bounds.from, entry) <= 0 && Buffer.compare(entry, bounds.to) < 0, isExpected);
         }
       }

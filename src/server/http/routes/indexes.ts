@@ -12,7 +12,8 @@ import { noSuchIndex } from "./find.js";
 import { bucketParameter, type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 const FIELDS: Parameter<string[]> = {
-  description: "One to four fields of the JSON values, with commas between them. A minus orders a field downwards.",
+  description:
+    "One to four fields of the JSON values, with commas between them. A minus orders a field downwards, and tags[] is each element of an array.",
   schema: { type: "string", examples: ["email", "customer.id,-createdAt"] },
   required: true,
   parse: ([text = ""]) => (text === "" ? [] : text.split(",")),
