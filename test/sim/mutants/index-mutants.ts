@@ -9,6 +9,7 @@ const ENTRIES = "core/indexes/index-entries.js";
 const WALK = "core/indexes/index-walk.js";
 
 const QUERIES = "core/indexes/find.test";
+const ARRAYS = "core/indexes/arrays.test";
 const UPKEEP = "core/indexes/index-upkeep.test";
 
 const withIndex = ({ shape }: Script) => shape.indexed !== undefined;
@@ -17,7 +18,7 @@ export const INDEX_MUTANTS: readonly Mutant[] = [
   {
     name: "query-trusts-entries",
     defect: "a query returns each key that has an entry, whatever its value is now",
-    edits: [{ file: FIND, find: "view.contents.some((content) => this.hasTerm(content, term))", replace: "true" }],
+    edits: [{ file: FIND, find: 'ranks.includes("first")', replace: "true" }],
     needs: withIndex,
   },
   {
@@ -31,6 +32,20 @@ export const INDEX_MUTANTS: readonly Mutant[] = [
 
 /** Few seeds kill these, so each names a directed test that fails with it, in place of a seed. */
 export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
+  {
+    name: "query-repeats-an-array",
+    defect: "a query returns a value once for each element that matches",
+    edits: [{ file: FIND, find: "order < 0 && tuples.length > 1", replace: "false" }],
+    killedBy: [ARRAYS, "at its first matching element: register"],
+  },
+  {
+    name: "array-index-beside-earlier-release",
+    defect: "an index on an array is created while a member would keep no entries for it",
+    edits: [
+      { file: "core/cluster-log/cluster-log.js", find: "this.arrayRefusal(command.changes)", replace: "undefined" },
+    ],
+    killedBy: [ARRAYS, "waits for all members"],
+  },
   {
     name: "query-goes-on-past-the-shortest",
     defect: "a page of a query ends where the longest answer ends",
