@@ -110,6 +110,8 @@ export interface KeyQuery {
   part: CollectionPart | undefined;
   /** A change does not answer the new value. */
   isMinimal: boolean;
+  /** How a page carries JSON values. */
+  values: "base64" | "json";
 }
 
 export type Operation = "read" | "put" | "post" | "delete" | "list" | "find" | "range" | "range-delete" | "changes";
@@ -164,6 +166,7 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
     ["r", takeReadLevel],
     ["timeout", takeTimeout],
     ["hedge", takeHedge],
+    ["values", takeValues],
   ]),
   range: new Map<string, Parameter>([
     ["from", takeFrom],
@@ -176,6 +179,7 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
     ["timeout", takeTimeout],
     ["readRepair", takeReadRepair],
     ["hedge", takeHedge],
+    ["values", takeValues],
   ]),
   "range-delete": new Map<string, Parameter>([
     ["from", takeFrom],
@@ -195,6 +199,7 @@ export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, Paramete
     ["timeout", takeTimeout],
     ["merge", takeMerge],
     ["hedge", takeHedge],
+    ["values", takeValues],
   ]),
   delete: new Map<string, Parameter>([
     ["w", takeWriteLevel],
@@ -253,6 +258,7 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
     indexQuery: undefined,
     part: undefined,
     isMinimal: false,
+    values: "base64",
   };
 }
 
@@ -489,6 +495,12 @@ function takePart(query: KeyQuery, added: CollectionPart, bucket: BucketConfig):
 function takeSize(query: KeyQuery, value: string, bucket: BucketConfig): Problem | undefined {
   if (value === "true") return takePart(query, { kind: "size" }, bucket);
   return value === "false" ? undefined : badRequest(`size takes true or false, not ${quoted(value)}`);
+}
+
+function takeValues(query: KeyQuery, value: string): Problem | undefined {
+  if (value !== "json" && value !== "base64") return badRequest(`values takes json or base64, not ${quoted(value)}`);
+  query.values = value;
+  return undefined;
 }
 
 function takeReturn(query: KeyQuery, value: string): Problem | undefined {
