@@ -159,10 +159,16 @@ export function opOf(kind: PostKind, json: unknown, place: string, limits: Limit
     case "add":
       return addOf(json, place);
     case "edit-set":
-      return editSetOf(json, place, limits);
+      return editSetOf(withoutNullAdd(json, place), place, limits);
     case "edit-map":
-      return editMapOf(json, place, limits, 1);
+      return editMapOf(withoutNullAdd(json, place), place, limits, 1);
   }
+}
+
+/** `add` has no single type in the API's description, and generated clients send null for such a field if it is not set. */
+function withoutNullAdd(json: unknown, place: string): unknown {
+  const { add, ...others } = fieldsOf(json, place);
+  return add === null ? others : json;
 }
 
 function addOf(json: unknown, place: string): Add {

@@ -240,7 +240,7 @@ test("a mistake is refused with its place, and no item is carried out", async ()
     [{ reads: [read], r: "ANY" }, 400, /^ANY is a level of writes/],
     [{ reads: [read], r: {} }, 400, /^r: takes a text$/],
     [{ reads: [read], hedge: "soon" }, 400, /^hedge takes /],
-    [{ writes: [read] }, 400, /^writes\[0\]\.value: takes the bytes in base64, with its padding$/],
+    [{ writes: [read] }, 400, /^writes\[0\]\.value: takes the bytes in base64, with its padding; .* json$/],
     [{ writes: [{ ...write, value: "YQ" }] }, 400, /^writes\[0\]\.value: /],
     [{ writes: [{ ...write, value: base64("x".repeat(1001)) }] }, 413, /^writes\[0\]\.value: 1001 bytes/],
     [{ writes: [{ ...write, contentType: "\u0007" }] }, 400, /^writes\[0\]\.contentType: Content-Type has/],

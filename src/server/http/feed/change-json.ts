@@ -15,7 +15,8 @@ import { type MergedOutcome, mergeReads, siblingOf } from "../sibling-answers.js
 
 const VALUE_FIELDS = {
   contentType: text("The type with which the value was written."),
-  value: text("The value, in base64."),
+  value: text("The value, in base64.").optional(),
+  json: z.unknown().describe("With values=json: a JSON value as it is, in place of value.").optional(),
   expiresAt: DATE.describe("When the value expires. Only in an agreed bucket does a delete follow.").optional(),
 };
 

@@ -47,6 +47,8 @@ import {
   problems,
   RANGE_SCHEMA,
   SIBLINGS_SCHEMA,
+  VALUES_SCHEMA,
+  VALUES_TEXT,
 } from "./schemas.js";
 import { transactionOperation } from "./transaction.js";
 
@@ -93,6 +95,7 @@ const PARAMETER_SCHEMAS: Readonly<Record<string, Json>> = {
   size: { type: "boolean" },
   field: { type: "string" },
   return: { type: "string", enum: ["minimal", "representation"] },
+  values: VALUES_SCHEMA,
   limit: COUNT_SCHEMA,
   after: { type: "string" },
   key: { type: "string", minLength: 1 },
@@ -122,6 +125,7 @@ const PARAMETER_TEXTS: Readonly<Record<string, string>> = {
   size: "true: the answer is JSON, whose `value` is the number of the elements of a set, or of the fields of a map.",
   field: "The name of a field of a map. The answer is JSON, whose `value` is that of the field, if `found` is true.",
   return: "minimal: answer 204 without the new value. The header `Prefer: return=minimal` does the same.",
+  values: VALUES_TEXT,
   limit: "How many keys, cells or changes at most. Default: 100.",
   after: "The `next` of the previous page. A feed also takes `start` (a reset and all keys), and `now` (the default).",
   key: "Only the changes of this key, or of its cells.",
@@ -209,8 +213,13 @@ function put(limits: Limits): Json {
     parameters: [...queryParameters("put"), CONTEXT_PARAMETER, ID_PARAMETER, BEGAN_PARAMETER, CREATES, IF_MATCH],
     requestBody: {
       required: true,
-      description: `Any bytes, at most ${limits.valueBytesMax}. Its Content-Type is stored with it.`,
-      content: { "application/octet-stream": BYTES, "*/*": BYTES },
+      description: `JSON or any other bytes, at most ${limits.valueBytesMax}. Its Content-Type is stored with it.`,
+      // Generated clients send the first type of this list, and indexes find only JSON.
+      content: {
+        [JSON_TYPE]: { schema: { description: "Any JSON value." } },
+        "application/octet-stream": BYTES,
+        "*/*": BYTES,
+      },
     },
     responses: {
       204: answer("Stored by as many replicas as the consistency level requires."),

@@ -12,11 +12,20 @@ import { PROBLEMS, type ProblemCode } from "../problem.js";
 
 export type Json = Readonly<Record<string, unknown>>;
 
+export const VALUES_TEXT =
+  "json: answer JSON values as they are, in the field json. Other values stay in base64, in value.";
+export const VALUES_SCHEMA = { type: "string", enum: ["base64", "json"] };
+const ANSWERED_JSON = { description: "With values=json: a JSON value as it is, in place of value." };
+
 const SIBLING_SCHEMA = {
   title: "Sibling",
   type: "object",
-  required: ["contentType", "value"],
-  properties: { contentType: { type: "string" }, value: { type: "string", contentEncoding: "base64" } },
+  required: ["contentType"],
+  properties: {
+    contentType: { type: "string" },
+    value: { type: "string", contentEncoding: "base64" },
+    json: ANSWERED_JSON,
+  },
 };
 
 export const SIBLINGS_SCHEMA = {
@@ -193,6 +202,7 @@ const BATCH_ITEM = {
       description:
         "A read: 200, 300 or 404. A write: 204; with an op 200 and the new value, or 204 if the answer has no room for it.",
     },
+    json: ANSWERED_JSON,
     value: { type: "string", contentEncoding: "base64" },
     contentType: { type: "string" },
     expiresAt: { type: "string", format: "date-time", description: "With details, if the value expires." },
@@ -225,7 +235,8 @@ export function itemSchema(title: string, properties: object): object {
 export function writeFields(limits: Limits): Json {
   return {
     ...ADDRESS,
-    value: { type: "string", contentEncoding: "base64", description: "Required without op and delete." },
+    value: { type: "string", contentEncoding: "base64", description: "Any bytes. A put has this or json." },
+    json: { description: "Any JSON value, which is stored as application/json, so that indexes find it." },
     op: opSchema(limits),
     contentType: { type: "string" },
     context: {
@@ -271,6 +282,7 @@ export function batchSchema(limits: Limits): object {
         description:
           "How long after the first attempt, which was not answered, the batch is sent again. It needs Murmur-Began, and each write that is not of a register an idempotencyKey.",
       },
+      values: { ...VALUES_SCHEMA, description: VALUES_TEXT },
       details: { type: "boolean", description: "true: reads answer expiresAt and op as well, for copies of the data." },
       return: { enum: ["minimal", "representation"], description: "minimal: successful writes answer only 204." },
     },
@@ -342,6 +354,7 @@ export const RANGE_SCHEMA = {
         required: ["sort", "context"],
         properties: {
           sort: { type: "string" },
+          json: ANSWERED_JSON,
           value: { type: "string", contentEncoding: "base64" },
           contentType: { type: "string" },
           siblings: {

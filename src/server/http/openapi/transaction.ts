@@ -16,6 +16,8 @@ import {
   jsonOf,
   PROBLEM_SCHEMA,
   problems,
+  VALUES_SCHEMA,
+  VALUES_TEXT,
   writeFields,
 } from "./schemas.js";
 
@@ -87,6 +89,7 @@ function bodySchema(limits: Limits): Json {
       checks: listOf("TransactionCheck", TRANSACTION_ITEM_FIELDS.checks),
       reads: listOf("TransactionRead", TRANSACTION_ITEM_FIELDS.reads),
       timeoutMs: { type: "number", minimum: 1, maximum: limits.requestDeadlineMsMax },
+      values: { ...VALUES_SCHEMA, description: VALUES_TEXT },
       firstAttempt: {
         type: "boolean",
         description:

@@ -32,11 +32,13 @@ import {
   NO_CONTEXT,
   stampRefusal,
 } from "../headers.js";
+import { bytesOfJson, hasJson, isJsonType, type ValueForm, valueFormIn } from "../json-values.js";
 import {
   catchRefusal,
   checkNames,
   type Fields,
   fieldsOf,
+  JSON_TYPE,
   opOf,
   parsedJson,
   postKindOf,
@@ -62,10 +64,10 @@ import {
 import type { Edge } from "../server/edge.js";
 
 /** The fields that only a put may have. */
-const VALUE_FIELDS = ["value", "contentType", "ttl"];
+const VALUE_FIELDS = ["value", "json", "contentType", "ttl"];
 
 /**
- * The operation of one write: it puts `value`, carries out `op`, or deletes. `ttlMs` is called only for a put.
+ * The operation of one write: it puts `value` or `json`, carries out `op`, or deletes. `ttlMs` is called only for a put.
  *
  * An item with two of these is refused, because a value that was deleted by mistake does not come back. `delete` may be
  * false or null beside the others, so that a program may fill in every field of every item.
@@ -94,12 +96,10 @@ function changeOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfi
 function putOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfig, ttlMs: () => number | undefined): Op {
   const mismatch = putRefusal(bucket, `${place}: `);
   if (mismatch !== undefined) throw refuseWith(mismatch);
-  const { value: text } = fields;
-  const value = typeof text === "string" ? base64Decoded(text) : undefined;
-  if (value === undefined) throw refusal(`${place}.value`, "takes the bytes in base64, with its padding");
+  const value = valueBytesOf(fields, place);
   const { valueBytesMax } = edge.limits;
   if (value.length > valueBytesMax) {
-    const detail = `${place}.value: ${value.length} bytes; the limit is ${valueBytesMax}`;
+    const detail = `${place}.${hasJson(fields) ? "json" : "value"}: ${value.length} bytes; the limit is ${valueBytesMax}`;
     throw refuseWith(new Problem("too-large", detail));
   }
   const ttl = ttlMs();
@@ -107,17 +107,34 @@ function putOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfig, 
   return { kind: "put", contentType: contentTypeOf(edge, fields, place), value, expiresAtMs };
 }
 
-function contentTypeOf(edge: Edge, { contentType }: Fields, place: string): string {
+function valueBytesOf(fields: Fields, place: string): Uint8Array {
+  if (hasJson(fields)) {
+    refuseExtra(fields, place, ["value"], "give it or json, not both");
+    return bytesOfJson(fields, place);
+  }
+  const value = typeof fields.value === "string" ? base64Decoded(fields.value) : undefined;
+  if (value !== undefined) return value;
+  throw refusal(`${place}.value`, "takes the bytes in base64, with its padding; for a JSON value, use the field json");
+}
+
+function contentTypeOf(edge: Edge, fields: Fields, place: string): string {
+  const { contentType = hasJson(fields) ? JSON_TYPE : undefined } = fields;
   if (contentType !== undefined && typeof contentType !== "string") {
     throw refusal(`${place}.contentType`, "takes a text");
   }
   const stored = contentTypeToStore(contentType, edge.limits.contentTypeBytesMax);
   if (stored instanceof Problem) throw refusal(`${place}.contentType`, stored.detail);
+  if (hasJson(fields) && !isJsonType(stored)) {
+    throw refusal(
+      `${place}.contentType`,
+      `${quoted(stored)} is no type of JSON; leave it out, or send value in base64`,
+    );
+  }
   return stored;
 }
 
 function refuseExtra(fields: Fields, place: string, names: readonly string[], why: string): void {
-  const extra = names.find((name) => fields[name] !== undefined);
+  const extra = names.find((name) => (name === "json" ? hasJson(fields) : fields[name] !== undefined));
   if (extra !== undefined) throw refusal(`${place}.${extra}`, why);
 }
 
@@ -176,6 +193,7 @@ export interface ParsedBatch {
   readonly isMinimal: boolean;
   /** Reads are answered with the fields that make an equal value: `expiresAt`, and the `op` of a map. */
   readonly hasDetails: boolean;
+  readonly values: ValueForm;
 }
 
 // The known fields of each object; others are refused.
@@ -189,11 +207,12 @@ const BATCH_FIELDS = [
   "partial",
   "return",
   "details",
+  "values",
   "repeated",
   ...READ_OPTIONS,
 ];
 const READ_FIELDS = ["bucket", "key", "key64", "sort"];
-const PUT_FIELDS = ["value", "contentType", "context", "stamp", "ttl", "delete"];
+const PUT_FIELDS = ["value", "json", "contentType", "context", "stamp", "ttl", "delete"];
 const CONDITIONS = ["ifAbsent", "ifVersion", "fence"];
 const WRITE_FIELDS = [...READ_FIELDS, ...PUT_FIELDS, ...CONDITIONS, "op", "idempotencyKey"];
 
@@ -213,8 +232,12 @@ export function parseBatch(edge: Edge, body: Uint8Array, headerOptions: HeaderOp
   );
 }
 
+const LEVEL_FIELDS = ["r", "w", LEVEL_PARAMETER];
+
+/** The fields by today's names. Generated clients send null for a level that is not set, so that is left out. */
 function withPresentNames(fields: Fields): Fields {
-  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [FORMER_NAMES.get(name) ?? name, value]));
+  const given = Object.entries(fields).filter(([name, value]) => value !== null || !LEVEL_FIELDS.includes(name));
+  return Object.fromEntries(given.map(([name, value]) => [FORMER_NAMES.get(name) ?? name, value]));
 }
 
 /** Parses a whole batch, or single items for a transaction. */
@@ -239,6 +262,7 @@ export class BatchParser {
     if (typeof partial !== "boolean") throw refusal("partial", "takes true or false");
     if (typeof hasDetails !== "boolean") throw refusal("details", "takes true or false");
     const isMinimal = this.isMinimal();
+    const values = valueFormIn(this.fields);
     const reads = this.items("reads");
     const writes = this.items("writes");
     const { batchItemsMax } = this.edge;
@@ -255,7 +279,7 @@ export class BatchParser {
     };
     if (isMinimal) request.writes = request.writes.map(withoutNewValue);
     checkOnce(request.writes, this.headerOptions.idKey !== undefined);
-    return { request, partial, merge: this.queryFor("read", undefined).merge, isMinimal, hasDetails };
+    return { request, partial, merge: this.queryFor("read", undefined).merge, isMinimal, hasDetails, values };
   }
 
   /** When the client began this batch, for its writes of registers: see `attemptOf` in server/http/headers.ts. */

@@ -23,6 +23,7 @@ import { editJson, type Fields } from "../../../core/crdt/map-fields.js";
 import { BATCH_PATH, isBatch } from "../address.js";
 import { clockHeader } from "../clock-header.js";
 import { attemptOf, contextText, idKeyOf } from "../headers.js";
+import { answerText } from "../json-values.js";
 import { changedValue, isPostKind, JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { badRequest, methodNotAllowed, Problem, problemOf } from "../problem.js";
@@ -101,9 +102,9 @@ function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: 
     const clock = clockHeader(edge, writes.find(({ attempt }) => attempt)?.attempt, failures.some(Boolean));
     if (problem !== undefined) return sendProblem(edge, response, problem.withHeaders(clock));
     const results = outcome.reads.map((each, index) =>
-      JSON.stringify(readResult(edge, each, reads[index] as ReadRequest, batch.hasDetails)),
+      answerText(readResult(edge, each, reads[index] as ReadRequest, batch.hasDetails), batch.values),
     );
-    const written = new WriteResults(batch.isMinimal, edge.limits.batchAnswerBytesMax);
+    const written = new WriteResults(batch, edge.limits.batchAnswerBytesMax);
     for (const [index, each] of outcome.writes.entries()) {
       results.push(written.textOf(each, writes[index] as WriteRequest));
     }
@@ -177,7 +178,7 @@ class WriteResults {
   private readonly increments = new Map<WriteOutcome, ResultText>();
 
   constructor(
-    private readonly isMinimal: boolean,
+    private readonly batch: ParsedBatch,
     answerBytesMax: number,
   ) {
     this.leftBytes = answerBytesMax;
@@ -186,7 +187,7 @@ class WriteResults {
   textOf(outcome: WriteOutcome, request: WriteRequest): string {
     const isIncrement = request.op.kind === "add";
     const known = isIncrement ? this.increments.get(outcome) : undefined;
-    const result = known ?? writeResult(outcome, request, this.isMinimal);
+    const result = known ?? writeResult(outcome, request, this.batch);
     if (isIncrement && known === undefined) this.increments.set(outcome, result);
     if (result.valueBytes > this.leftBytes) return result.short;
     this.leftBytes -= result.valueBytes;
@@ -205,7 +206,7 @@ interface ResultText {
  * The result of one write. Its status is 200, with the new value, for an `op`. It is 204 for a put or a delete, and for
  * a value that the answer has no room for.
  */
-function writeResult(outcome: WriteOutcome, request: WriteRequest, isMinimal: boolean): ResultText {
+function writeResult(outcome: WriteOutcome, request: WriteRequest, { isMinimal, values }: ParsedBatch): ResultText {
   if (!outcome.ok) return withoutValue(failedResult(outcome.failure, request));
   if (isMinimal) return MINIMAL;
   const context = contextText(request, outcome.context);
@@ -215,7 +216,7 @@ function writeResult(outcome: WriteOutcome, request: WriteRequest, isMinimal: bo
   const { kind } = request.op;
   if (!isPostKind(kind)) return short;
   const value = changedValue(kind, outcome);
-  const text = JSON.stringify({ status: 200, ...siblingOf({ contentType: JSON_TYPE, value }), context });
+  const text = answerText({ status: 200, ...siblingOf({ contentType: JSON_TYPE, value }), context }, values);
   return { ...short, text, valueBytes: value.length };
 }
 

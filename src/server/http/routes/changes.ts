@@ -10,6 +10,7 @@ import type { ChangesOutcome, ChangesPage, ChangesRefusal } from "../../../core/
 import { BUCKET_NAME_EXPECTED, changesBucket, isBucketName, splitTarget } from "../address.js";
 import { type ChangeJson, type ChangePageJson, changesJson } from "../feed/change-json.js";
 import { type Listing, ListingPage, listingCursor, listingIn } from "../feed/listing.js";
+import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
 import { badRequest, methodNotAllowed, overloaded, Problem, problemOf } from "../problem.js";
 import { type KeyQuery, parseQuery } from "../query.js";
@@ -53,7 +54,7 @@ async function answer(call: ChangesCall): Promise<void> {
   // The token may have been revoked while the request waited.
   const answered = edge.access?.rolesRefusal(request, [{ role: "read", bucket }]) ?? page;
   if (answered instanceof Problem) sendProblem(edge, response, answered);
-  else sendText(edge, response, 200, JSON_TYPE, JSON.stringify(answered));
+  else sendText(edge, response, 200, JSON_TYPE, answerText(answered, call.query.values));
 }
 
 /** Why the bucket has no feed, or undefined if it has one. It may have been switched on just now, at another node. */

@@ -11,6 +11,7 @@ import { hash128 } from "../../../util/hash.js";
 import { nearestName } from "../../../util/text.js";
 import { BUCKET_NAME_EXPECTED, base64urlDecoded, isBucketName, splitTarget } from "../address.js";
 import { contextText } from "../headers.js";
+import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
 import { badRequest, methodNotAllowed, Problem } from "../problem.js";
 import { parseQuery, quoted } from "../query.js";
@@ -75,7 +76,7 @@ function beginFind(
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
     const items = outcome.items.map((item) => itemOf(bucket, item, settings.isAgreed === true));
     const next = outcome.next === undefined ? null : pageTokenOf(scope, outcome.next);
-    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ items, next }));
+    sendText(edge, response, 200, JSON_TYPE, answerText({ items, next }, parameters.values));
   });
   return undefined;
 }

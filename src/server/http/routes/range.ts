@@ -11,6 +11,7 @@ import { asBuffer, compareBytes } from "../../../util/bytes.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import { type Address, partitionAddress, splitTarget } from "../address.js";
 import { addTiming, contextText } from "../headers.js";
+import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { badRequest, methodNotAllowed, Problem } from "../problem.js";
@@ -161,7 +162,7 @@ function beginRange(call: HttpCall): Problem | undefined {
     const type = wrappedType(settings);
     const cells = outcome.cells.map((cell) => cellOf(address, cell, settings.isAgreed === true));
     const body = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
-    sendText(edge, response, 200, JSON_TYPE, JSON.stringify(body), headers);
+    sendText(edge, response, 200, JSON_TYPE, answerText(body, query.values), headers);
   });
   return undefined;
 }

@@ -15,7 +15,9 @@ import {
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ChangeId } from "../../../core/crdt/operation.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
+import { sentText } from "../../../util/sent-json.js";
 import { isBucketName } from "../address.js";
+import { hasJson, type ValueForm, valueFormIn, withJsonBytes } from "../json-values.js";
 import {
   catchRefusal,
   checkNames,
@@ -34,6 +36,7 @@ import { BatchParser } from "./batch-request.js";
 
 /** Either `reads` is empty, or both `writes` and `checks` are. */
 export interface ParsedTransaction extends TransactRequest {
+  readonly values: ValueForm;
   readonly reads: readonly TransactionKey[];
 }
 
@@ -42,7 +45,7 @@ const CHECK_FIELDS = [...READ_FIELDS, "ifAbsent", "ifVersion"];
 export const TRANSACTION_ITEM_FIELDS = {
   reads: READ_FIELDS,
   checks: CHECK_FIELDS,
-  writes: [...CHECK_FIELDS, "value", "contentType", "ttl", "delete", "fence"],
+  writes: [...CHECK_FIELDS, "value", "json", "contentType", "ttl", "delete", "fence"],
 } as const;
 
 type List = keyof typeof TRANSACTION_ITEM_FIELDS;
@@ -53,7 +56,7 @@ const LISTS: readonly List[] = ["writes", "checks", "reads"];
 export function parseTransaction(edge: Edge, body: Uint8Array, idKey: string | undefined): ParsedTransaction | Problem {
   return catchRefusal(() => {
     const fields = fieldsOf(parsedJson(body), "");
-    checkNames("", fields, [...LISTS, "timeoutMs", "firstAttempt"]);
+    checkNames("", fields, [...LISTS, "timeoutMs", "firstAttempt", "values"]);
     checkLists(edge, fields);
     const { timeoutMs, firstAttempt: isFirst = false } = fields;
     if (typeof isFirst !== "boolean") throw refusal("firstAttempt", "takes true or false");
@@ -63,7 +66,15 @@ export function parseTransaction(edge: Edge, body: Uint8Array, idKey: string | u
     const writes = itemsOf(edge, fields, "writes", (item, place) => parser.write(item, place) as TransactionWrite);
     const checks = itemsOf(edge, fields, "checks", (item, place) => checkOf(edge, parser, item, place));
     const id = idKey === undefined ? undefined : idOf(idKey, fields);
-    const transaction = { reads, writes, checks, id, isFirst, deadlineMs: parser.deadlineMs };
+    const transaction = {
+      reads,
+      writes,
+      checks,
+      id,
+      isFirst,
+      deadlineMs: parser.deadlineMs,
+      values: valueFormIn(fields),
+    };
     checkOnce(transaction);
     return transaction;
   });
@@ -95,7 +106,7 @@ function itemsOf<Item>(edge: Edge, fields: Fields, list: List, parse: (item: Fie
     const item = fieldsOf(given, place);
     if (typeof item.bucket === "string" && isBucketName(item.bucket)) checkAgreed(edge, item.bucket, place);
     checkNames(place, item, TRANSACTION_ITEM_FIELDS[list]);
-    return parse(item, place);
+    return parse(withJsonBytes(item, place), place);
   });
 }
 
@@ -122,7 +133,12 @@ function checkOf(
 
 /** The name of the call, with a hash of its items. The order of an item's fields does not change the hash. */
 function idOf(idKey: string, { writes = [], checks = [] }: Fields): ChangeId {
-  const items = JSON.stringify([writes, checks], [...TRANSACTION_ITEM_FIELDS.writes]);
+  // The list of names would also filter the fields inside `json`, so that goes in as a text.
+  const flat = (writes as readonly Fields[]).map((write) => ({
+    ...write,
+    json: hasJson(write) ? sentText(write, "json") : undefined,
+  }));
+  const items = JSON.stringify([flat, checks], [...TRANSACTION_ITEM_FIELDS.writes]);
   // The native hash spares `changeIdOf` megabytes, which it would copy and hash in JavaScript.
   const value = createHash("sha256").update(items).digest();
   return changeIdOf(idKey, { kind: "put", contentType: JSON_TYPE, value, expiresAtMs: undefined });
