@@ -13,6 +13,7 @@ import type { View } from "../../../core/crdt/lattice.js";
 import { splitTarget, TRANSACTION_PATH } from "../address.js";
 import { clockHeader } from "../clock-header.js";
 import { attemptOf, contextText, idKeyOf } from "../headers.js";
+import { answerText } from "../json-values.js";
 import { JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { badRequest, limitProblem, methodNotAllowed, Problem, problemOf } from "../problem.js";
@@ -103,7 +104,7 @@ function run(edge: Edge, response: HttpResponse, transaction: ParsedTransaction,
   if (reads.length > 0) {
     return edge.reads.readTogether({ keys: reads, deadlineMs }, (outcome) => {
       end(outcome.ok ? "ok" : outcome.failure.kind);
-      if (outcome.ok) sendValues(edge, response, reads, outcome.views);
+      if (outcome.ok) sendValues(edge, response, transaction, outcome.views);
       else sendProblem(edge, response, problemOf(outcome.failure, []));
     });
   }
@@ -118,7 +119,7 @@ function run(edge: Edge, response: HttpResponse, transaction: ParsedTransaction,
 function sendValues(
   edge: Edge,
   response: HttpResponse,
-  reads: readonly TransactionKey[],
+  { reads, values }: ParsedTransaction,
   views: readonly View[],
 ): void {
   const { batchAnswerBytesMax } = edge.limits;
@@ -133,7 +134,7 @@ function sendValues(
     const context = contextText(reads[index] as TransactionKey, view.context);
     return { status: 200, ...siblingOf(content), context, fence: highestTimeUs(view.context) };
   });
-  sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results }));
+  sendText(edge, response, 200, JSON_TYPE, answerText({ results }, values));
 }
 
 function sendFailure(
