@@ -18,6 +18,7 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     [
       "murmur import cities.ndjson --bucket cities --key cityId",
       "murmur import towns.csv --bucket towns --key country --key code --rejected bad.ndjson",
+      "murmur import products.csv --bucket products --key sku --types price:number,stock:number",
       "murmur import visits.csv --bucket visits --key page --value count --resume",
       "murmur export users | murmur import - --bucket users --config other.yaml",
     ],
@@ -31,6 +32,12 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     .option("--encoding <name>", "the encoding of a text that is not UTF-8, such as windows-1252")
     .option("--columns <names>", "names of the columns of a CSV file, in place of its own: id,name,city")
     .option("--header-line <number>", "the line of a CSV file that names the columns; 0: there is none")
+    .option(
+      "--types <types>",
+      "types of the columns of a CSV file: auto, or price:number,sold:boolean,tags:json,zip:text, or both (default: all are text)",
+      (types: string, before: string | undefined) => (before === undefined ? types : `${before},${types}`),
+    )
+    .option("--decimal <mark>", "with --types: the decimal mark of the file, . or , (needed where 1,234 is ambiguous)")
     .option("--rejected <file>", "write the records that were not stored to this file, with the reasons")
     .option("--consistency <level>", `${WRITE_LEVEL().description} (default: the bucket's, but at least QUORUM)`)
     .option("--concurrency <count>", "how many records to send at the same time", "1024")

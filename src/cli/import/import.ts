@@ -23,6 +23,7 @@ import type { Write } from "../export/exported.js";
 import { inOneLine } from "../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson, say, shown, span } from "../output/terminal.js";
 import { type Batch, type BatchPlan, batchesOf, idOf, type Rejected } from "./batches.js";
+import { parseTypes } from "./column-types.js";
 import {
   type Checkpoint,
   expectCheckpointOrNothing,
@@ -37,7 +38,8 @@ import { type ImportRecord, type RecordOptions, recordsOf } from "./records.js";
 import { RejectedFile } from "./rejected-file.js";
 import { SeenKeys } from "./replaced.js";
 import { type Item, Sender } from "./sender.js";
-import { checkFile, openSource, type Source, STDIN } from "./source.js";
+import { canBeReadTwice, checkFile, openSource, type Source, STDIN } from "./source.js";
+import { surveyColumns } from "./survey.js";
 import { sortedBatchesOf, windowFor } from "./windows.js";
 
 interface ImportPlan extends BatchPlan {
@@ -208,6 +210,8 @@ interface ImportOptions extends ClusterOptions {
   readonly encoding?: string;
   readonly columns?: string;
   readonly headerLine?: string;
+  readonly types?: string;
+  readonly decimal?: string;
   readonly rejected?: string;
   readonly consistency?: string;
   readonly concurrency: string;
@@ -222,6 +226,7 @@ const NAME_BYTES = 8;
 
 export async function importFile(file: string, options: ImportOptions): Promise<ExitCode> {
   const concurrency = checkOptions(options);
+  const types = parseTypes(options.types, options.decimal);
   const fileIdentity = identityOf(file, options);
   const statePath = options.state ?? (file === STDIN ? undefined : `${file}.murmur-import`);
   if (!options.resume && statePath !== undefined) expectCheckpointOrNothing(statePath);
@@ -233,8 +238,13 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const identity = { ...fileIdentity, cluster: status.cluster };
   const found = options.resume && statePath !== undefined ? loadCheckpoint(statePath, identity) : undefined;
   const source = await openSource(file, options.encoding);
-  const { form, unit, records } = recordsOf(source, recordOptions(options, status));
+  const reading = recordOptions(options, status);
+  const { indexes = [] } = bucketSettingsIn(status, options.bucket);
+  const reopen = canBeReadTwice(file) ? () => openSource(file, options.encoding) : undefined;
+  const { typed, notices } = await surveyColumns(source, reading, { types, indexes, reopen });
+  const { form, unit, records } = recordsOf(source, { ...reading, typed });
   say(`${source.name}: ${form}`);
+  for (const notice of notices) say(notice);
   if (!options.resume && statePath !== undefined && existsSync(statePath)) {
     say(`starting from the first record; --resume would continue an earlier run (${statePath})`);
   }
@@ -402,11 +412,13 @@ function recordOptions(options: ImportOptions, status: ClusterStatus): RecordOpt
 
 function identityOf(file: string, options: ImportOptions): Omit<ImportIdentity, "cluster"> {
   const { size, mtimeMs } = checkFile(file);
-  const { keySeparator, sort, value, columns, headerLine, encoding } = options;
+  const { keySeparator, sort, value, columns, headerLine, encoding, types, decimal } = options;
+  // Without types the shape is that of earlier releases, whose checkpoints stay valid.
+  const typing = types === undefined ? [] : [types, decimal];
   return {
     bucket: options.bucket,
     keyField: (options.key ?? []).join(" "),
-    shape: JSON.stringify([keySeparator, sort, value, columns, headerLine, encoding]),
+    shape: JSON.stringify([keySeparator, sort, value, columns, headerLine, encoding, ...typing]),
     fileBytes: size,
     fileChangedMs: Math.floor(mtimeMs),
   };

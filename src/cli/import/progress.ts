@@ -145,7 +145,7 @@ const MISMATCHES: Readonly<Record<keyof ImportIdentity, string>> = {
   cluster: "it belongs to another cluster",
   bucket: "it is for another bucket",
   keyField: "it has another --key",
-  shape: "it has another --key-separator, --sort, --value, --columns, --header-line or --encoding",
+  shape: "it has another --key-separator, --sort, --value, --columns, --header-line, --encoding, --types or --decimal",
   fileBytes: "the file has changed since then",
   fileChangedMs: "the file has changed since then",
 };

@@ -20,6 +20,7 @@ import {
   writesOfLine,
 } from "../export/exported.js";
 import { shellWord, shown } from "../output/terminal.js";
+import type { Column } from "./column-types.js";
 import { csvRows, type Row } from "./csv.js";
 import { jsonFormOf, jsonTexts } from "./json.js";
 import type { Source } from "./source.js";
@@ -36,6 +37,8 @@ export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLin
   /** The type of the bucket, in a row bucket that of its cells. */
   readonly type: string;
   readonly hasCells: boolean;
+  /** The columns of a CSV file that are not text, by name. */
+  readonly typed?: ReadonlyMap<string, Column>;
 }
 
 export type ImportRecord = {
@@ -67,17 +70,22 @@ async function* fullyDecoded(records: Records["records"], { encoding }: Source):
   }
 }
 
-function isJson({ name, head }: Source): boolean {
+export function isJson({ name, head }: Source): boolean {
   const file = name.toLowerCase().replace(/\.gz$/, "");
   if (/\.(csv|tsv|tab)$/.test(file)) return false;
   return /\.(nd|geo)?jsonl?$/.test(file) || /^\s*[{[]/.test(head.toString("latin1"));
 }
 
-function csvRecords(source: Source, options: RecordOptions): Records {
+export function csvTable(source: Source, options: RecordOptions): Table {
   const { key, sort, value, columns, headerLine } = options;
   const needed = [...key, ...[sort, value].filter((name) => name !== undefined)];
   const table = tableOf(source, { needed, columns, headerLine });
   if (table.isExport && (sort ?? value) !== undefined) throw usage(NOT_FOR_EXPORTS);
+  return table;
+}
+
+function csvRecords(source: Source, options: RecordOptions): Records {
+  const table = csvTable(source, options);
   const header = table.headerLine === 0 ? "no header row" : `header in line ${table.headerLine}`;
   const form = table.isExport ? "an export of murmur" : `CSV with ${delimiterName(table.delimiter)}, ${header}`;
   return { form: `${form}, ${source.encoding}`, unit: "line", records: csvWrites(source, table, options) };
@@ -85,22 +93,45 @@ function csvRecords(source: Source, options: RecordOptions): Records {
 
 const NOT_FOR_EXPORTS = "--sort and --value go with --key; an export needs none of them";
 
-async function* csvWrites(source: Source, table: Table, options: RecordOptions): AsyncGenerator<ImportRecord> {
+export function columnNames({ columns }: Table): string[] {
+  return columns.map((column, index) => column ?? `column_${index + 1}`);
+}
+
+/** The rows below the header. */
+export async function* dataRows(chunks: Source["chunks"], table: Table): AsyncGenerator<Row> {
   const { columns, headerLine } = table;
-  const namesOf = columns.map((column, index) => column ?? `column_${index + 1}`);
-  for await (const row of csvRows(source.chunks, table, columns.length)) {
-    const { line: place, raw, fields } = row;
-    if (place <= headerLine || isNoRow(raw.toString("latin1", 0, 8))) continue;
+  for await (const row of csvRows(chunks, table, columns.length)) {
+    if (row.line <= headerLine || isNoRow(row.raw.toString("latin1", 0, 8))) continue;
     const trouble = row.trouble ?? widthTrouble(row, columns.length);
+    yield trouble === undefined ? row : { ...row, trouble };
+  }
+}
+
+async function* csvWrites(source: Source, table: Table, options: RecordOptions): AsyncGenerator<ImportRecord> {
+  const { columns } = table;
+  const namesOf = columnNames(table);
+  for await (const { line: place, raw, fields, trouble } of dataRows(source.chunks, table)) {
     if (trouble !== undefined) yield { place, raw, trouble };
     else if (table.isExport) yield* recordsFrom(place, raw, options, () => [writeOfRow(fields, columns)]);
     else {
       const isThere = (index: number) => columns[index] !== undefined || (fields[index] ?? "") !== "";
       const entries = namesOf.map((name, index) => [name, fields[index] ?? ""] as const);
       const record = Object.fromEntries(entries.filter((_, index) => isThere(index)));
-      yield* recordsFrom(place, raw, options, () => [writeOf({ record, text: JSON.stringify(record) }, options)]);
+      yield* recordsFrom(place, raw, options, () => [writeOfCells(record, options)]);
     }
   }
+}
+
+/** The key is made of the cells as they are written, so that the types of the columns do not change it. */
+function writeOfCells(cells: Record<string, string>, options: RecordOptions): Write {
+  const { typed } = options;
+  const written = { record: cells, text: JSON.stringify(cells) };
+  if (typed === undefined || typed.size === 0) return writeOf(written, options);
+  const members = Object.entries(cells).map(
+    ([name, cell]) => `${JSON.stringify(name)}:${typed.get(name)?.jsonOf(cell) ?? JSON.stringify(cell)}`,
+  );
+  const text = `{${members.join(",")}}`;
+  return writeOf(written, options, { record: JSON.parse(text), text });
 }
 
 /** Lines that are no records: `sep=;`, which Excel writes first, and the fence around a table copied from a chat. */
@@ -199,10 +230,10 @@ function writesOf({ record, text }: ParsedRecord, options: RecordOptions): reado
   throw usage(`--key: name the field that is the key; this record has ${fields}${listHint(record)}`);
 }
 
-function writeOf(parsed: ParsedRecord, options: RecordOptions): Write {
+function writeOf(parsed: ParsedRecord, options: RecordOptions, stored: ParsedRecord = parsed): Write {
   const key = options.key.map((name) => keyPart(parsed, name)).join(options.separator);
   const sort = options.sort === undefined ? undefined : keyPart(parsed, options.sort);
-  return { key, sort, content: contentOf(parsed, options) };
+  return { key, sort, content: contentOf(stored, options) };
 }
 
 function checked(place: number, raw: Buffer, write: Write, { hasCells, type }: RecordOptions): ImportRecord {

@@ -53,6 +53,19 @@ export function checkFile(file: string): { readonly size: number; readonly mtime
   return found;
 }
 
+/** On some systems, all who open /dev/stdin share one position even if it is a file. */
+export function canBeReadTwice(file: string): boolean {
+  return file !== STDIN && !/^\/dev\/(stdin|fd\/)/.test(file) && statSync(file).isFile();
+}
+
+/** The whole lines at the beginning of the text. They are the same in whatever pieces a pipe has delivered them. */
+export async function* headLines({ head }: Source): AsyncGenerator<Buffer> {
+  const start = head.subarray(0, HEAD_BYTES);
+  yield head.length < HEAD_BYTES
+    ? head
+    : start.subarray(0, Math.max(start.lastIndexOf("\n"), start.lastIndexOf("\r")) + 1);
+}
+
 /** Opens a file or stdin. `encoding` is that of `--encoding`; a byte order mark in the file takes precedence. */
 export async function openSource(file: string, encoding: string | undefined): Promise<Source> {
   if (encoding !== undefined) checkEncoding(encoding);

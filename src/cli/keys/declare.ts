@@ -22,6 +22,10 @@ import {
 import { textOfWord } from "../output/one-line.js";
 
 const CONTENT_TYPE = "the type of the value (default: JSON for a JSON object or list, otherwise text or bytes)";
+const AS_JSON = () =>
+  new Option("-j, --as-json", "store the value as JSON, so that 100 is a number and not a text").conflicts(
+    "contentType",
+  );
 const KEYS_FORMAT = `
 Keys come in the order of their tokens (hashes). One with a tab or a line break is printed as a JSON string, which
 all commands read back: murmur keys users | while IFS= read -r key; do murmur get users "$key"; done`;
@@ -109,6 +113,7 @@ function addListCommands(program: Command, onExit: OnExit): void {
 function addWriteCommands(program: Command, onExit: OnExit): void {
   const put = declare(program, "put", "store a value", [
     'murmur put users ada \'{"name":"Ada"}\'',
+    "murmur put stock tea 100 -j      # the number 100",
     "murmur put users photo --file ada.jpg --content-type image/jpeg",
     "date | murmur put users now --ttl 60s",
   ])
@@ -117,6 +122,7 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
     .argument("[value]", "the value; without it, or with -, it is read from stdin")
     .option("--file <file>", "store the bytes of this file")
     .option("--content-type <type>", CONTENT_TYPE)
+    .addOption(AS_JSON())
     .option("--ttl <duration>", "delete the value after this time, such as 60s or 2h")
     .option("--stamp <microseconds>", "the timestamp of the write, in a bucket with clientStamps: true")
     .addOption(
@@ -159,7 +165,8 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
       "keep the sibling with this number; with --context, only if the siblings are still the same",
     )
     .option("--value <value>", "store this value instead of the siblings")
-    .option("--content-type <type>", CONTENT_TYPE);
+    .option("--content-type <type>", CONTENT_TYPE)
+    .addOption(AS_JSON().conflicts("pick"));
   withWriteOptions(resolve).action(async (bucket, key, options) =>
     onExit(await (await import("./resolve.js")).resolve(bucket, key, options)),
   );

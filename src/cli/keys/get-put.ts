@@ -7,6 +7,7 @@
 import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
 import { bareVersion } from "../../util/etag.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
 import { checkBucket, checkKey } from "../arguments.js";
@@ -54,6 +55,7 @@ export interface WriteOptions extends CellOptions, ChangeHeaders {
 
 interface PutOptions extends WriteOptions {
   readonly file?: string;
+  readonly asJson?: boolean;
   readonly contentType?: string;
   readonly ttl?: string;
   readonly stamp?: string;
@@ -161,7 +163,7 @@ export async function put(
 ): Promise<ExitCode> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const body = await valueBytes(value, options.file);
-  const contentType = options.contentType ?? contentTypeOf(body);
+  const contentType = options.contentType ?? contentTypeOf(body, options.asJson);
   const answer = await cluster.ask({
     method: "PUT",
     path: keyPath(bucket, key),
@@ -302,16 +304,14 @@ function readValueFile(file: string): Buffer {
   }
 }
 
-/** The type of a value without `--content-type`: JSON for an object or list, otherwise text or bytes. */
-export function contentTypeOf(body: Buffer): string {
-  if (!isUtf8(body)) return "application/octet-stream";
-  try {
-    const value: unknown = JSON.parse(body.toString("utf8"));
-    if (typeof value === "object" && value !== null) return "application/json";
-  } catch {
-    // Not JSON, but text.
+/** The type of a value without `--content-type`: JSON for an object or list or with `--as-json`, otherwise text or bytes. */
+export function contentTypeOf(body: Buffer, asJson = false): string {
+  const value = isUtf8(body) ? tryParseJson(body.toString("utf8")) : undefined;
+  if (asJson && value === undefined) {
+    throw usage(`--as-json: the value is not JSON, such as 4.5, true or '"a text in double quotes"'`);
   }
-  return "text/plain; charset=utf-8";
+  if (asJson || (typeof value === "object" && value !== null)) return "application/json";
+  return isUtf8(body) ? "text/plain; charset=utf-8" : "application/octet-stream";
 }
 
 /** The headers of a write that is done only under a condition. */

@@ -28,6 +28,7 @@ import { printSiblings, type Sibling } from "./siblings.js";
 interface ResolveOptions extends WriteOptions {
   readonly pick?: string;
   readonly value?: string;
+  readonly asJson?: boolean;
   readonly contentType?: string;
 }
 
@@ -107,11 +108,11 @@ interface ChosenValue {
 /** The value of `--value` or `--pick`; undefined without these options. */
 function chosenValue(
   siblings: readonly Sibling[],
-  { pick, value, contentType }: ResolveOptions,
+  { pick, value, contentType, asJson }: ResolveOptions,
 ): ChosenValue | undefined {
   if (value !== undefined) {
     const bytes = Buffer.from(value, "utf8");
-    const type = headerValue("--content-type", contentType ?? contentTypeOf(bytes));
+    const type = headerValue("--content-type", contentType ?? contentTypeOf(bytes, asJson));
     return { what: `a value of ${bytes.length} bytes`, contentType: type, value: bytes };
   }
   if (pick === undefined) return undefined;
