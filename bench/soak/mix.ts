@@ -1,10 +1,12 @@
 /** The soak's mix of loads: its buckets, the share of each load, and the latencies and failures of the operations. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurError } from "../../src/client/errors.js";
 import type { BucketSettings } from "../../src/core/config/bucket-settings.js";
 import { Histogram } from "../../src/testing/load/report.js";
 import { pick } from "../../src/util/seeded-random.js";
 import { counters } from "./counters.js";
+import { hotKey } from "./hot-key.js";
 import type { Load, LoadParts } from "./load.js";
 import { queues, series } from "./rows.js";
 import { sessions } from "./sessions.js";
@@ -22,6 +24,7 @@ export const BUCKETS: Readonly<Record<string, BucketSettings>> = {
   counters: { type: "counter" },
   "exact-counters": { type: "counter" },
   accounts: { writes: "agreed" },
+  "hot-key": { writes: "agreed" },
   receipts: { writes: "agreed", ttl },
   // The version is a field of the index, so that each put moves an entry.
   users: { feed: true, indexes: { byTeam: ["team", "version"] } },
@@ -64,11 +67,12 @@ export class Mix {
   constructor(private readonly parts: LoadParts) {
     this.users = new Users(parts);
     const loads: [name: string, percent: number, load: Load][] = [
-      ["sessions", 40, sessions(parts)],
+      ["sessions", 35, sessions(parts)],
       ["series", 21, series(parts)],
       ["queues", 15, queues(parts)],
       ["users", 10, this.users],
       ["counters", 10, counters(parts, "counters", {})],
+      ["hot-key", 5, hotKey(parts)],
       ["exact-counters", 2, counters(parts, "exact-counters", { idempotencyKey: true })],
       ["transfers", 2, transfers(parts)],
     ];

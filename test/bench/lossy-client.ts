@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import type { MurmurClient } from "../../src/client/client.js";
 
-export type Loss = "put" | "delete" | "transaction" | "index entry" | "change";
+export type Loss = "put" | "delete" | "transaction" | "index entry" | "change" | "idempotency key";
 
 interface Cell {
   readonly key: string;
@@ -23,6 +23,16 @@ export function lossyClient(loss: Loss | undefined): MurmurClient {
     else cells.set(key + sort, { key, sort, value });
     if (!isLost("change")) changes.push({ kind, key, value, lagMs: 0 });
   };
+  const answers = new Map<string, { context: string }>();
+  let puts = 0;
+  const put = async (key: string, value: unknown, { sort = "", idempotencyKey = "" } = {}) => {
+    const first = answers.get(idempotencyKey);
+    if (first !== undefined) return first;
+    const answer = { context: String(++puts) };
+    if (idempotencyKey !== "" && !isLost("idempotency key")) answers.set(idempotencyKey, answer);
+    await write(key, value, { sort });
+    return answer;
+  };
   const eachCell = (key: string, { from = "", to = "" }) =>
     [...cells.values()].filter((cell) => cell.key === key && from <= cell.sort && cell.sort < to);
   const each = ({ equal }: { equal: number[] }) =>
@@ -30,7 +40,7 @@ export function lossyClient(loss: Loss | undefined): MurmurClient {
   const bucket = {
     get: read,
     count: read,
-    put: write,
+    put,
     create: write,
     delete: write,
     add: (key: string, by: number) => write(key, Number(read(key).value ?? 0) + by),

@@ -1,7 +1,9 @@
 /** The verdict of the soak, and its checks of the data, on stores that lose writes. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { counters } from "../../bench/soak/counters.js";
+import { hotKey } from "../../bench/soak/hot-key.js";
 import type { Load, LoadParts } from "../../bench/soak/load.js";
 import { Checks, Counts, Registers } from "../../bench/soak/model.js";
 import { soakOptionsOf } from "../../bench/soak/options.js";
@@ -122,6 +124,8 @@ const CASES: [name: string, loadOf: (parts: LoadParts) => ClosableLoad, loss: Lo
   ["queues", queues, "delete", /is back/],
   ["series", series, "put", /is missing/],
   ["counters", (parts) => counters(parts, "counters", {}), "put", /should count/],
+  ["writes of a hot key", hotKey, "put", /should have/],
+  ["writes of a hot key", hotKey, "idempotency key", /^repeated calls: /],
   ["transfers", transfers, "put", /sum of the balances/],
   ["transfers", transfers, "transaction", /should count/],
   ["users", users, "put", /^users: /m],
