@@ -22,7 +22,7 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       load: () => import("./hedging/fan-out.js"),
     },
     peers: {
-      purpose: "requests a second beside Cassandra, Redis and etcd, where they are installed",
+      purpose: "requests a second, YCSB and the tail, beside Cassandra, Redis and etcd where they are installed",
       load: () => import("./other-stores/side-by-side.js"),
     },
     size: {
@@ -49,7 +49,7 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
     },
     transport: { purpose: "messages between nodes, beside plain TCP", load: () => import("./requests/transport.js") },
     agreed: {
-      purpose: "compare-and-set, beside ordinary writes and etcd",
+      purpose: "compare-and-set and hot agreed keys, beside ordinary writes, the last release and etcd",
       load: () => import("./compare-and-set/compare-and-set.js"),
     },
     updates: {
@@ -57,7 +57,7 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       load: () => import("./requests/updates.js"),
     },
     transactions: {
-      purpose: "transfers between two and ten keys, with and without contention, beside etcd",
+      purpose: "transactions of two and ten keys, with and without contention, beside the last release and etcd",
       load: () => import("./compare-and-set/transfers.js"),
     },
     redis: {

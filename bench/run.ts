@@ -2,12 +2,14 @@
  * `npm run bench` lists the benches, `npm run bench -- levels --quick` runs the named ones, quickly. Tables go to
  * stdout, progress to stderr, JSON, pictures and tables in Markdown to bench/results/.
  */
+
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { BENCHES } from "./benches.js";
 import { Missing } from "./other-stores/store.js";
 import { profiled } from "./profile/profile.js";
+import { BadChoice, CHOICE_FLAGS, CHOICE_HELP, COMPARISONS, choiceOf } from "./shared/choice.js";
 import { closeAll, INTERRUPTED, interruptWith } from "./shared/closing.js";
 import { startCleanup } from "./shared/leftovers.js";
 import { type BenchOptions, circumstances, type Result, save, tableText } from "./shared/report.js";
@@ -45,9 +47,9 @@ async function main(words: readonly string[]): Promise<number> {
       const result = await runOne(name, options, profile);
       if (result?.hasFailed) exitCode = EXIT.failure;
     } catch (error) {
-      if (!(error instanceof Missing)) throw error;
+      if (!(error instanceof Missing || error instanceof BadChoice)) throw error;
       say(`${name} cannot run: ${error.message}`);
-      exitCode = EXIT.failure;
+      exitCode = error instanceof BadChoice ? EXIT.usage : EXIT.failure;
     }
   }
   return exitCode;
@@ -58,17 +60,32 @@ function callOf(args: readonly string[]) {
     quick: { type: "boolean" },
     profile: { type: "boolean" },
     help: { type: "boolean" },
+    ...CHOICE_FLAGS,
     ...SIZE_FLAGS,
     ...SOAK_FLAGS,
   } as const;
   const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true });
   const { quick = false, profile = false, help } = values;
   const asked = positionals.flatMap((word) => (word === "all" ? [...BENCHES.keys()] : word));
-  for (const [name, flags] of Object.entries({ size: SIZE_FLAGS, soak: SOAK_FLAGS })) {
+  const owners: [readonly string[], object][] = [
+    [COMPARISONS, CHOICE_FLAGS],
+    [["size"], SIZE_FLAGS],
+    [["soak"], SOAK_FLAGS],
+  ];
+  for (const [names, flags] of owners) {
     const flag = Object.keys(values).find((given) => given in flags);
-    if (flag !== undefined && !asked.includes(name)) throw new TypeError(`--${flag} is an option of ${name}`);
+    if (flag !== undefined && !names.some((name) => asked.includes(name)))
+      throw new TypeError(`--${flag} is an option of ${names.join(", ")}`);
   }
-  return { asked, help, profile, quick, size: sizeOptionsOf(values), soak: soakOptionsOf(values) };
+  return {
+    asked,
+    help,
+    profile,
+    quick,
+    choice: choiceOf(values),
+    size: sizeOptionsOf(values),
+    soak: soakOptionsOf(values),
+  };
 }
 
 function listText(): string {
@@ -82,6 +99,7 @@ function listText(): string {
     "",
     "--quick shows that a bench works; do not quote its figures.",
     "--profile adds where the nodes spend the CPU time of a request (Linux). The profiler slows them down.",
+    CHOICE_HELP,
     SIZE_HELP,
     SOAK_HELP,
   ].join("\n");

@@ -8,8 +8,19 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { Reader, utf8 } from "../../src/util/bytes.js";
-import type { Changer, End } from "./changer.js";
-import type { Account, Teller } from "./teller.js";
+
+/** A key that was never written has an empty value, and no version. A version is a `mod_revision`. */
+interface Entry {
+  readonly key: string;
+  readonly value: string;
+  readonly version?: string | undefined;
+}
+
+/** Whether a write was made, and the version that its key has now. */
+export interface Outcome {
+  readonly ok: boolean;
+  readonly version: string | undefined;
+}
 
 const FRAME = { data: 0, headers: 1, settings: 4, ping: 6, goaway: 7, windowUpdate: 8 } as const;
 const ACK = 1;
@@ -30,7 +41,7 @@ const HEADERS = Buffer.concat([
   ),
 ]);
 
-export class EtcdConnection implements Changer, Teller {
+export class EtcdConnection {
   private readonly socket: Socket;
   private received: Buffer = Buffer.alloc(0);
   private stream = -1;
@@ -56,26 +67,29 @@ export class EtcdConnection implements Changer, Teller {
     return connection;
   }
 
-  /** `version`: the `mod_revision` of the key. */
-  change(key: string, version: string | undefined, value: string, onEnd: (end: End) => void): void {
-    const message = Buffer.concat([putIfUnchanged(key, version, value), bytesField(3, rangeOf(key))]);
-    this.call(message, (answer) => onEnd(answer === undefined ? { kind: "failed" } : endIn(answer)));
+  async compareAndSet(entry: Entry): Promise<Outcome> {
+    return outcomeIn(await this.call([compareOf(entry), putOf(entry), bytesField(3, rangeOf(entry.key))]));
   }
 
-  read(keys: readonly string[]): Promise<Account[] | undefined> {
-    const message = Buffer.concat(keys.map((key) => bytesField(2, rangeOf(key))));
-    return new Promise((resolve) => this.call(message, (answer) => resolve(answer && accountsIn(answer, keys))));
+  async read(keys: readonly string[]): Promise<Entry[]> {
+    return entriesIn(await this.call(keys.map((key) => bytesField(2, rangeOf(key)))), keys);
   }
 
-  write(accounts: readonly Account[]): Promise<boolean | undefined> {
-    const message = Buffer.concat(
-      accounts.map(({ key, version, balance }) => putIfUnchanged(key, version, String(balance))),
+  /** With `ifUnchanged`, nothing is written unless all keys have the versions of their entries. */
+  async write(entries: readonly Entry[], ifUnchanged: boolean): Promise<Pick<Outcome, "ok">> {
+    return outcomeIn(await this.call([...(ifUnchanged ? entries.map(compareOf) : []), ...entries.map(putOf)]));
+  }
+
+  /** Sends a TxnRequest with these fields, and resolves with the TxnResponse. */
+  private call(fields: readonly Buffer[]): Promise<Buffer> {
+    return new Promise((resolve, reject) =>
+      this.send(Buffer.concat(fields), (answer) =>
+        answer ? resolve(answer) : reject(new Error("etcd has sent no result")),
+      ),
     );
-    return new Promise((resolve) => this.call(message, (answer) => resolve(answer && endIn(answer).kind === "made")));
   }
 
-  /** Sends a TxnRequest. `onEnd` gets the TxnResponse. */
-  private call(message: Buffer, onEnd: (answer: Buffer | undefined) => void): void {
+  private send(message: Buffer, onEnd: (answer: Buffer | undefined) => void): void {
     if (this.socket.destroyed) return onEnd(undefined);
     this.onEnd = onEnd;
     this.answer = undefined;
@@ -87,8 +101,7 @@ export class EtcdConnection implements Changer, Teller {
     this.socket.write(Buffer.concat([headers, data]));
   }
 
-  close(): void {
-    this.onEnd = undefined;
+  async close(): Promise<void> {
     this.socket.destroy();
   }
 
@@ -133,14 +146,16 @@ function text(word: string): Buffer {
   return Buffer.concat([Buffer.of(word.length), Buffer.from(word)]);
 }
 
-/** The fields of a TxnRequest that compare the revision of a key, and put its value if all comparisons hold. */
-function putIfUnchanged(key: string, version: string | undefined, value: string): Buffer {
-  const revision = Number(version ?? 0);
-  const name = bytesField(1, utf8(key));
+/** The field of a TxnRequest that compares the revision of a key. */
+function compareOf({ key, version }: Entry): Buffer {
   const MOD = 2;
-  const compare = Buffer.concat([numberField(2, MOD), bytesField(3, utf8(key)), numberField(6, revision)]);
-  const put = bytesField(2, Buffer.concat([name, bytesField(2, utf8(value))]));
-  return Buffer.concat([bytesField(1, compare), bytesField(2, put)]);
+  const revision = Number(version ?? 0);
+  return bytesField(1, Buffer.concat([numberField(2, MOD), bytesField(3, utf8(key)), numberField(6, revision)]));
+}
+
+/** The field of a TxnRequest that puts a value if all comparisons hold. */
+function putOf({ key, value }: Entry): Buffer {
+  return bytesField(2, bytesField(2, Buffer.concat([bytesField(1, utf8(key)), bytesField(2, utf8(value))])));
 }
 
 /** The RequestOp that reads a key. */
@@ -197,16 +212,16 @@ function inside(message: Field, path: readonly number[]): Field | undefined {
 }
 
 /** The `mod_revision` and the `value` of each key that a TxnResponse has read. */
-function accountsIn(message: Uint8Array, keys: readonly string[]): Account[] {
+function entriesIn(message: Uint8Array, keys: readonly string[]): Entry[] {
   return fieldsOf(message, 3).map((response, index) => {
-    const value = inside(response, [1, 2, 5]);
-    const balance = value instanceof Uint8Array ? Number(Buffer.from(value).toString()) : 0;
-    return { key: keys[index] as string, version: inside(response, [1, 2, 3])?.toString(), balance };
+    const bytes = inside(response, [1, 2, 5]);
+    const value = bytes instanceof Uint8Array ? Buffer.from(bytes).toString() : "";
+    return { key: keys[index] as string, version: inside(response, [1, 2, 3])?.toString(), value };
   });
 }
 
 /** What a TxnResponse says: the revision of a made change is in its header, another one in the key that was read. */
-function endIn(message: Uint8Array): End {
-  if (inside(message, [2]) === 1) return { kind: "made", version: String(inside(message, [1, 3])) };
-  return { kind: "refused", version: String(inside(message, [3, 1, 2, 3]) ?? 0) };
+function outcomeIn(message: Uint8Array): Outcome {
+  if (inside(message, [2]) === 1) return { ok: true, version: String(inside(message, [1, 3])) };
+  return { ok: false, version: String(inside(message, [3, 1, 2, 3]) ?? 0) };
 }

@@ -5,7 +5,7 @@
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { MurmurClient } from "../../src/client/client.js";
+import { clientIn } from "../release/builds.js";
 import type { Level } from "./load.js";
 import type { Access } from "./store.js";
 
@@ -16,6 +16,11 @@ export interface StoreClient {
 
 export interface CassandraDriver {
   readonly Client: new (options: object) => CassandraClient;
+  readonly policies: {
+    readonly speculativeExecution: {
+      readonly ConstantSpeculativeExecutionPolicy: new (delayMs: number, executionsMax: number) => object;
+    };
+  };
   readonly types: { readonly consistencies: { readonly one: number; readonly quorum: number } };
 }
 
@@ -57,44 +62,53 @@ interface EtcdClient {
 
 export async function clientOf(access: Access): Promise<StoreClient> {
   const { client, folder, addresses } = access;
-  if (client === "murmurdb") return murmur(addresses);
+  if (client === "murmurdb") return murmur(access);
   const library = createRequire(join(folder, "package.json"))(client);
-  if (client === "cassandra-driver") return cassandra(library as CassandraDriver, addresses);
+  if (client === "cassandra-driver") return cassandra(library as CassandraDriver, access);
   return client === "redis" ? redis(library as Redis, addresses) : etcd(library as Etcd, addresses);
 }
 
-function murmur(nodes: readonly string[]): StoreClient {
-  const bucket = new MurmurClient({ nodes }).bucket("values");
+async function murmur(access: Access): Promise<StoreClient> {
+  const MurmurClient = await clientIn(access);
+  const bucket = new MurmurClient({ nodes: access.addresses }).bucket("values");
   return {
     read: async (key, consistency) => (await bucket.get(key, { consistency })).value,
     write: (key, value, consistency) => bucket.put(key, value, { consistency }),
   };
 }
 
-/** Connects to a new Cassandra, and creates the keyspace `bench` with three replicas. */
+/** Connects to Cassandra, and creates the keyspace `bench` with three replicas. */
 export async function cassandraKeyspace(
   { Client }: CassandraDriver,
   contactPoints: readonly string[],
+  options: object = {},
 ): Promise<CassandraClient> {
-  const client = new Client({ contactPoints, localDataCenter: "datacenter1" });
+  const client = new Client({ contactPoints, localDataCenter: "datacenter1", ...options });
   const replication = "{ 'class': 'SimpleStrategy', 'replication_factor': 3 }";
-  await client.execute(`CREATE KEYSPACE bench WITH replication = ${replication}`);
+  await client.execute(`CREATE KEYSPACE IF NOT EXISTS bench WITH replication = ${replication}`);
   return client;
 }
 
-async function cassandra(driver: CassandraDriver, contactPoints: readonly string[]): Promise<StoreClient> {
-  const { types } = driver;
-  const client = await cassandraKeyspace(driver, contactPoints);
-  await client.execute("CREATE TABLE bench.data (k text PRIMARY KEY, v text)");
+async function cassandra(driver: CassandraDriver, { addresses, speculatesAfterMs }: Access): Promise<StoreClient> {
+  const { types, policies } = driver;
+  const isTuned = speculatesAfterMs !== undefined;
+  const Policy = policies.speculativeExecution.ConstantSpeculativeExecutionPolicy;
+  const options = isTuned ? { policies: { speculativeExecution: new Policy(speculatesAfterMs, 1) } } : {};
+  const client = await cassandraKeyspace(driver, addresses, options);
+  const table = isTuned ? "bench.tuned" : "bench.data";
+  const settings = isTuned ? ` WITH speculative_retry = '${speculatesAfterMs}ms'` : "";
+  await client.execute(`CREATE TABLE ${table} (k text PRIMARY KEY, v text)${settings}`);
+  const select = `SELECT v FROM ${table} WHERE k = ?`;
+  const insert = `INSERT INTO ${table} (k, v) VALUES (?, ?)`;
   const optionsFor = (level: Level) => ({
     prepare: true,
+    // The driver speculates only on statements that are marked so.
+    isIdempotent: isTuned,
     consistency: level === "ONE" ? types.consistencies.one : types.consistencies.quorum,
   });
   return {
-    read: async (key, level) =>
-      (await client.execute("SELECT v FROM bench.data WHERE k = ?", [key], optionsFor(level))).rows[0]?.v,
-    write: (key, value, level) =>
-      client.execute("INSERT INTO bench.data (k, v) VALUES (?, ?)", [key, value], optionsFor(level)),
+    read: async (key, level) => (await client.execute(select, [key], optionsFor(level))).rows[0]?.v,
+    write: (key, value, level) => client.execute(insert, [key, value], optionsFor(level)),
   };
 }
 

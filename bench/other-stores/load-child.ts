@@ -1,11 +1,18 @@
-/** The load generator of one store: a closed loop of requests to random keys, through the store's usual client. */
+/** The load generator of one store: requests to random keys, through the store's usual client. */
+import { randomInt } from "node:crypto";
 import { performance } from "node:perf_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
+import { drawKey, poisson } from "../../src/testing/load/plan.js";
 import { Histogram } from "../../src/testing/load/report.js";
+import { happens, SplitMix32 } from "../../src/util/seeded-random.js";
 import { eachOf } from "../../test/process-cluster.js";
 import { clientOf, type StoreClient } from "./clients.js";
 import type { LoadOrder, LoadReport } from "./load.js";
 
+type Send = (dueMs: number) => Promise<void>;
+
 const FILLING_AT_ONCE = 32;
+const random = new SplitMix32(randomInt(2 ** 31));
 let filled: Promise<StoreClient> | undefined;
 
 function keyOf(index: number): string {
@@ -30,29 +37,53 @@ async function load(order: LoadOrder): Promise<LoadReport> {
   filled ??= fill(order);
   const client = await filled;
   const value = "v".repeat(order.valueBytes);
+  const { arrivals, lastingMs } = order;
+  const { readShare, level, distribution = "uniform" } = order.requests;
+  const draw = drawKey(distribution, order.keys);
   const took = new Histogram();
   let failures = 0;
   let complaint: string | undefined;
   const cpuBefore = process.cpuUsage();
   const beginMs = performance.now();
-  const loop = async () => {
-    for (let sentMs = beginMs; sentMs < beginMs + order.lastingMs; ) {
-      sentMs = performance.now();
-      const key = keyOf(Math.floor(Math.random() * order.keys));
-      try {
-        if (order.request === "write") await client.write(key, value, order.level);
-        else if ((await client.read(key, order.level)) !== value) throw new Error("another value was read");
-        took.record(performance.now() - sentMs);
-      } catch (error) {
-        failures++;
-        complaint = String(error);
-      }
+  const send: Send = async (dueMs) => {
+    const key = keyOf(draw(random));
+    try {
+      if (!happens(random, readShare)) await client.write(key, value, level);
+      else if ((await client.read(key, level)) !== value) throw new Error("another value was read");
+    } catch (error) {
+      failures++;
+      complaint = String(error);
     }
+    // A request that has timed out belongs to the tail.
+    took.record(performance.now() - dueMs);
   };
-  await Promise.all(Array.from({ length: order.inFlight }, loop));
+  if ("inFlight" in arrivals) await closedLoop(send, arrivals.inFlight, lastingMs);
+  else await openLoop(send, arrivals.perSecond, lastingMs);
   const seconds = (performance.now() - beginMs) / 1000;
   const { user, system } = process.cpuUsage(cpuBefore);
-  return { answers: took.count, failures, complaint, seconds, tookMs: took.toCounts(), cpuMicros: user + system };
+  const answers = took.count - failures;
+  return { answers, failures, complaint, seconds, tookMs: took.toCounts(), cpuMicros: user + system };
+}
+
+async function closedLoop(send: Send, inFlight: number, lastingMs: number): Promise<void> {
+  const endsMs = performance.now() + lastingMs;
+  const lane = async () => {
+    do await send(performance.now());
+    while (performance.now() < endsMs);
+  };
+  await Promise.all(Array.from({ length: inFlight }, lane));
+}
+
+/** Timers count whole milliseconds, which adds up to one to the latencies of every store. */
+async function openLoop(send: Send, perSecond: number, lastingMs: number): Promise<void> {
+  const schedule = poisson(random, perSecond, lastingMs);
+  const beganMs = performance.now();
+  const sent: Promise<void>[] = [];
+  for (let atMs = schedule.next(0); atMs !== undefined; atMs = schedule.next(atMs)) {
+    while (performance.now() < beganMs + atMs) await sleep(1);
+    sent.push(send(beganMs + atMs));
+  }
+  await Promise.all(sent);
 }
 
 process.on("message", async (order: LoadOrder) => process.send?.(await load(order)));

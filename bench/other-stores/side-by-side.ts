@@ -7,214 +7,177 @@
  * as MurmurDB does by default.
  */
 import { fileURLToPath } from "node:url";
-import { merged } from "../../src/testing/load/report.js";
-import { beginTurn } from "../profile/profile.js";
+import { samplesFor } from "../../src/testing/load/report.js";
+import { type Build, lastRelease, THIS_BUILD } from "../release/builds.js";
+import { ChosenStores, chosenRows, commandOf } from "../shared/choice.js";
 import { ClientProcess } from "../shared/client-process.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
-import { BETWEEN_TURNS, residentMib, rest } from "../shared/process-usage.js";
-import type { BenchOptions, Result, Row } from "../shared/report.js";
-import { ratioSpread, spreadOf } from "../shared/spread.js";
-import type { Level, LoadOrder, LoadReport, Request } from "./load.js";
-import { Missing, NODES, type Start, type Store } from "./store.js";
+import { residentMib } from "../shared/process-usage.js";
+import type { BenchOptions, Result } from "../shared/report.js";
+import { detailTable, quantileOf, ratioTable, samplesOf } from "../shared/round-tables.js";
+import { type Arm, Rounds } from "../shared/rounds.js";
+import { spreadOf } from "../shared/spread.js";
+import type { Arrivals, LoadOrder, LoadReport, Requests } from "./load.js";
+import { STALL_MS, stalling } from "./stall.js";
+import { NODES, type Store } from "./store.js";
 import { PEERS, startMurmur } from "./stores.js";
 
-interface Plan {
-  readonly rounds: number;
-  readonly roundMs: number;
-  /** How much of the time that a store needs to warm up it gets. */
-  readonly warmth: number;
-  readonly keys: number;
-  readonly flights: readonly number[];
+interface Kind extends Requests {
+  readonly name: string;
   readonly peers: readonly string[];
+  /** That of MurmurDB. The default is `os`. */
+  readonly durability?: "group";
 }
 
 interface Case {
   readonly name: string;
-  readonly request: Request;
-  readonly level: Level;
-  /** MurmurDB comes first. */
-  readonly stores: readonly string[];
+  readonly kind: Kind;
+  readonly arrivals: Arrivals;
 }
 
 interface Running extends Store {
   readonly name: string;
-  readonly generator: ClientProcess<LoadOrder, LoadReport>;
+  /** The rows in which it takes part. */
+  readonly cases: readonly Case[];
 }
 
-interface Arm {
-  readonly kind: Case;
-  readonly inFlight: number;
-  readonly store: Running;
-  readonly rounds: Round[];
-}
-
-interface Round extends LoadReport {
-  readonly perSecond: number;
-  readonly serversMicros: number | undefined;
-}
-
-const MURMUR = "MurmurDB";
-const MURMUR_OS = "MurmurDB, os";
-const CASES: readonly Case[] = [
-  { name: "read ONE", request: "read", level: "ONE", stores: [MURMUR, "Cassandra", "Redis", "etcd"] },
-  { name: "read QUORUM", request: "read", level: "QUORUM", stores: [MURMUR, "Cassandra", "etcd"] },
-  { name: "write ONE", request: "write", level: "ONE", stores: [MURMUR_OS, "Cassandra", "Redis"] },
-  { name: "write QUORUM", request: "write", level: "QUORUM", stores: [MURMUR_OS, "Cassandra", "Redis"] },
-  { name: "write QUORUM, synced", request: "write", level: "QUORUM", stores: [MURMUR, "etcd"] },
+const READ_QUORUM: Kind = { name: "read-quorum", readShare: 1, level: "QUORUM", peers: ["cassandra", "etcd"] };
+const KINDS: readonly Kind[] = [
+  { name: "read-one", readShare: 1, level: "ONE", peers: ["cassandra", "redis", "etcd"] },
+  READ_QUORUM,
+  { name: "write-one", readShare: 0, level: "ONE", peers: ["cassandra", "redis"] },
+  { name: "write-quorum", readShare: 0, level: "QUORUM", peers: ["cassandra", "redis"] },
+  { name: "write-synced", readShare: 0, level: "QUORUM", peers: ["etcd"], durability: "group" },
+  { name: "ycsb-a", readShare: 0.5, level: "QUORUM", distribution: "zipfian", peers: ["cassandra"] },
+  { name: "ycsb-b", readShare: 0.95, level: "QUORUM", distribution: "zipfian", peers: ["cassandra"] },
 ];
+const STALL = {
+  name: "stall",
+  kind: { ...READ_QUORUM, peers: ["cassandra"] },
+  arrivals: { perSecond: 1000 },
+} as const satisfies Case;
+const TAIL = 0.999;
+const TUNED_AFTER_MS = 10;
 const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
 const VALUE_BYTES = 100;
 
 export async function run(options: BenchOptions): Promise<Result> {
-  const plan = planOf(options);
-  const say = options.onProgress ?? (() => {});
+  const { quick, tiny, choice } = options;
+  const flights = tiny ? [4] : [1, 16, 64];
+  const keys = tiny ? 64 : quick ? 1_000 : 10_000;
+  const cases = chosenRows(casesOf(flights), choice);
+  const peers = cases.flatMap(({ kind }) => kind.peers);
+  const chosen = new ChosenStores(["release", ...peers], tiny ? [] : peers, choice);
+  const rounds = new Rounds(options);
   return closingAfter(async (keep) => {
-    const missing: string[] = [];
-    const stores: Running[] = [];
-    const starts = new Map([[MURMUR, startMurmur("group")], [MURMUR_OS, startMurmur("os")], ...PEERS]);
-    for (const [name, start] of starts) {
-      if (PEERS.has(name) && !plan.peers.includes(name)) continue;
-      say(`starting ${name}`);
-      const store = await started(name, start, keep, say);
-      if (typeof store === "string") missing.push(store);
-      else stores.push(store);
-    }
-    const arms = armsOf(stores, plan);
-    for (const store of stores) {
-      say(`filling and warming up ${store.name}`);
-      const own = arms.filter((arm) => arm.store === store && arm.inFlight === plan.flights.at(-1));
-      const roundMs = (plan.warmth * store.warmUpMs) / own.length;
-      for (const arm of own) await measure(arm, { ...plan, roundMs });
-    }
-    const pids = stores.flatMap((store) => store.pids);
-    for (let round = 0; round < plan.rounds; round++) {
-      say(`round ${round + 1} of ${plan.rounds}`);
-      for (const arm of round % 2 === 0 ? arms : [...arms].reverse()) {
-        await rest(pids, { ...BETWEEN_TURNS, mostMs: plan.warmth * BETWEEN_TURNS.mostMs });
-        arm.rounds.push(await measure(arm, plan));
-      }
-    }
-    return resultOf(arms, stores, missing, plan);
+    const stores = await startAll(keep, cases, chosen, rounds.say);
+    const all: Arm[] = [];
+    for (const store of stores) all.push(...(await warmArms(keep, store, rounds, keys, Math.max(...flights))));
+    const arms = cases.flatMap(({ name }) => all.filter(({ row }) => row === name));
+    const healthy = arms.filter(({ row }) => row !== STALL.name);
+    const stalled = arms.filter(({ row }) => row === STALL.name);
+    await rounds.alternate(healthy);
+    // The stalls come last, because stores and clients go on avoiding a node that was slow.
+    await rounds.alternate(stalled);
+    const ratios = ratioTable(`MurmurDB beside other stores, ${NODES} nodes that hold every key`, healthy);
+    const tails = {
+      ...detailTable(stalled, (arm) => ({ "p99.9 ms": quantileOf(arm, TAIL) })),
+      title: `${STALL.arrivals.perSecond} reads a second at QUORUM, while one node stands still for ${STALL_MS} ms in each second`,
+    };
+    const [first = ratios, ...more] = [ratios, detailTable(healthy), tails].filter(({ rows }) => rows.length > 0);
+    const notes = [
+      ...notesOf(stores, cases, keys),
+      ...rounds.notesOn(arms),
+      ...stalled.flatMap(overloadOf),
+      ...chosen.notes,
+    ];
+    return { ...first, name: "peers", command: commandOf("peers", choice), more, notes, samples: samplesOf(arms) };
   });
 }
 
-function planOf({ quick, tiny }: BenchOptions): Plan {
-  if (tiny) return { rounds: 1, roundMs: 30, warmth: 0.001, keys: 64, flights: [4], peers: [] };
-  const plan = { flights: [1, 16, 64], peers: [...PEERS.keys()] };
-  return quick
-    ? { ...plan, rounds: 2, roundMs: 150, warmth: 0.05, keys: 1_000 }
-    : { ...plan, rounds: 5, roundMs: 500, warmth: 1, keys: 10_000 };
-}
-
-/** The running store, or why there is none. */
-async function started(name: string, start: Start, keep: Keep, say: (text: string) => void): Promise<Running | string> {
-  try {
-    const store = await start(keep, say);
-    return { ...store, name, generator: keep(new ClientProcess<LoadOrder, LoadReport>(GENERATOR)) };
-  } catch (error) {
-    if (!(error instanceof Missing)) throw error;
-    const note = `Without ${name}: ${error.message}`;
-    say(note);
-    return note;
-  }
-}
-
-/** Stores that are compared with each other take turns at once. */
-function armsOf(stores: readonly Running[], { flights }: Plan): Arm[] {
-  return CASES.flatMap((kind) =>
-    flights.flatMap((inFlight) =>
-      stores
-        .filter(({ name }) => kind.stores.includes(name))
-        .map((store) => ({ kind, inFlight, store, rounds: [] as Round[] })),
-    ),
+function casesOf(flights: readonly number[]): Case[] {
+  const cases = KINDS.flatMap((kind) =>
+    flights.map((inFlight) => ({ name: `${kind.name}/${inFlight}`, kind, arrivals: { inFlight } })),
   );
+  // Windows has no signal that stops a process.
+  return process.platform === "win32" ? cases : [...cases, STALL];
 }
 
-async function measure({ kind, inFlight, store }: Arm, { keys, roundMs }: Plan): Promise<Round> {
-  const { request, level } = kind;
-  const endTurn = beginTurn(`${kind.name} (${store.name}), ${inFlight} in flight`, store.pids);
-  const order = { access: store.access, keys, valueBytes: VALUE_BYTES, request, level, inFlight, lastingMs: roundMs };
-  const report = await store.generator.run(order);
-  const serversMicros = endTurn(report.answers);
-  return { ...report, perSecond: report.answers / report.seconds, serversMicros };
+async function startAll(
+  keep: Keep,
+  all: readonly Case[],
+  chosen: ChosenStores,
+  say: Rounds["say"],
+): Promise<Running[]> {
+  const stores: Running[] = [];
+  const startBuild = async (build: Build) => {
+    say(`starting ${build.name}`);
+    for (const durability of ["os", "group"] as const) {
+      const cases = all.filter(({ kind }) => (kind.durability ?? "os") === durability);
+      if (cases.length > 0) stores.push({ ...(await startMurmur(keep, build, durability)), name: build.name, cases });
+    }
+  };
+  // This build takes its turns between those of the release and of the first peer.
+  await chosen.start("release", () => startBuild(lastRelease()));
+  await startBuild(THIS_BUILD);
+  for (const [name, start] of PEERS) {
+    const word = name.toLowerCase();
+    await chosen.start(word, async () => {
+      say(`starting ${name}`);
+      const store = { ...(await start(keep, say)), name, cases: all.filter(({ kind }) => kind.peers.includes(word)) };
+      stores.push(store);
+      if (store.cases.includes(STALL)) stores.push(tuned(store));
+    });
+  }
+  return stores;
 }
 
-function resultOf(arms: readonly Arm[], stores: readonly Running[], missing: readonly string[], plan: Plan): Result {
-  const peers = stores.map(({ name }) => name).filter((name) => PEERS.has(name));
-  const labels = ["request", "in flight"].map((name) => ({ name, isLabel: true }));
+/** The same nodes of Cassandra, with a table and a client that are set up for a short tail. */
+function tuned({ name, pids, access }: Running): Running {
   return {
-    name: "peers",
-    command: "npm run bench -- peers",
-    title: `MurmurDB beside other stores, ${NODES} nodes that hold every key`,
-    columns: [...labels, { name: "requests/s" }, ...peers.map((name) => ({ name: `of ${name}` }))],
-    rows: arms.filter(({ kind, store }) => store.name === kind.stores[0]).map((arm) => ratiosOf(arm, arms)),
-    more: [
-      {
-        title: "Each store",
-        columns: [
-          ...labels,
-          { name: "store", isLabel: true },
-          ...["requests/s", "p50 ms", "p99 ms", "client us", "servers us"].map((name) => ({ name })),
-        ],
-        rows: arms.map(detailsOf),
-      },
-    ],
-    notes: [...notesOf(stores, plan), ...stores.flatMap((store) => failuresOf(store, arms)), ...missing],
+    name: `${name}, tuned`,
+    about: `${name} has its default speculative_retry, the 99th percentile. Tuned, that is ${TUNED_AFTER_MS} ms, and its driver asks a second coordinator after the same time.`,
+    pids,
+    access: { ...access, speculatesAfterMs: TUNED_AFTER_MS },
+    // The nodes are warm by then, and only the client is new.
+    warmUpMs: 6_000,
+    cases: [STALL],
   };
 }
 
-function notesOf(stores: readonly Running[], { rounds, roundMs, keys }: Plan): string[] {
+/** Fills a store, warms it up with `inFlight` requests of each of its kinds, and returns its arms. */
+async function warmArms(keep: Keep, store: Running, rounds: Rounds, keys: number, inFlight: number): Promise<Arm[]> {
+  const generator = keep(new ClientProcess<LoadOrder, LoadReport>(GENERATOR));
+  const loadOf = (requests: Requests, arrivals: Arrivals) => (lastingMs: number) =>
+    generator.run({ access: store.access, keys, valueBytes: VALUE_BYTES, requests, arrivals, lastingMs });
+  const kinds = new Map(store.cases.map(({ kind }) => [kind.name, loadOf(kind, { inFlight })]));
+  rounds.say(`filling ${store.name}`);
+  await rounds.warm(store, [...kinds.values()]);
+  return store.cases.map(({ name, kind, arrivals }) => {
+    const load = loadOf(kind, arrivals);
+    const stalled = (lastingMs: number) => stalling(store.pids.at(-1) as number, load(lastingMs));
+    return { row: name, store, load: name === STALL.name ? stalled : load, rounds: [] };
+  });
+}
+
+/** A stall alone delays far fewer than half of the reads. */
+function overloadOf(arm: Arm): string[] {
+  const note = `${arm.row}, ${arm.store.name}: it has not kept up with the reads, so its tail shows an overload.`;
+  return (quantileOf(arm, 0.5) ?? 0) > STALL_MS / 2 ? [note] : [];
+}
+
+function notesOf(stores: readonly Running[], cases: readonly Case[], keys: number): string[] {
   const memories = stores.flatMap(({ name, pids }) => {
     const all = pids.flatMap((pid) => residentMib(pid) ?? []);
     return all.length === 0 ? [] : [`${name} ${spreadOf(all).median.toFixed(0)} MiB`];
   });
+  const onYcsb = "ycsb-a has 50 % reads and ycsb-b 95 %, and the rest are writes, at QUORUM and with Zipfian keys.";
+  const onStall = `stall: an open loop. A latency counts from when its read was due, also if the read fails. The p99.9 needs ${samplesFor(TAIL)} reads.`;
   return [
-    `${keys} keys of ${VALUE_BYTES} bytes. ${rounds} alternating rounds of ${roundMs} ms; median (least - most).`,
-    "of Cassandra …: MurmurDB's requests a second, divided by those of that store in the same round.",
-    "us: CPU time per request, of the load generator and of all nodes.",
+    `${keys} keys of ${VALUE_BYTES} bytes. The number in a row's name is that of the requests in flight.`,
+    ...(cases.some(({ kind }) => kind.distribution === "zipfian") ? [onYcsb] : []),
+    ...(cases.includes(STALL) ? [onStall] : []),
     `Memory of a node at the end: ${memories.join("; ")}.`,
-    ...stores.map(({ about }) => about),
+    ...new Set(stores.map(({ about }) => about)),
   ];
-}
-
-function failuresOf(store: Running, arms: readonly Arm[]): string[] {
-  const rounds = arms.filter((arm) => arm.store === store).flatMap((arm) => arm.rounds);
-  const failures = rounds.reduce((sum, round) => sum + round.failures, 0);
-  const complaint = rounds.findLast((round) => round.complaint !== undefined)?.complaint;
-  return failures === 0 ? [] : [`${failures} requests to ${store.name} failed and are not counted: ${complaint}`];
-}
-
-function ratiosOf({ kind, inFlight, rounds }: Arm, arms: readonly Arm[]): Row {
-  const rates = rounds.map(({ perSecond }) => perSecond);
-  const others = arms.filter((arm) => arm.kind === kind && arm.inFlight === inFlight && PEERS.has(arm.store.name));
-  const ratios = others.map((arm) => [
-    `of ${arm.store.name}`,
-    ratioSpread(
-      rates,
-      arm.rounds.map(({ perSecond }) => perSecond),
-    ),
-  ]);
-  return {
-    request: kind.name,
-    "in flight": String(inFlight),
-    "requests/s": spreadOf(rates),
-    ...Object.fromEntries(ratios),
-  };
-}
-
-function detailsOf({ kind, inFlight, store, rounds }: Arm): Row {
-  const took = merged(rounds.map(({ tookMs }) => tookMs));
-  const perAnswer = (micros: readonly (number | undefined)[]) =>
-    micros.reduce<number>((sum, each) => sum + (each ?? Number.NaN), 0) / took.count;
-  const servers = perAnswer(rounds.map(({ serversMicros }) => serversMicros));
-  return {
-    request: kind.name,
-    "in flight": String(inFlight),
-    store: store.name,
-    "requests/s": spreadOf(rounds.map(({ perSecond }) => perSecond)),
-    "p50 ms": took.quantile(0.5),
-    "p99 ms": took.quantile(0.99),
-    "client us": perAnswer(rounds.map(({ cpuMicros }) => cpuMicros)),
-    "servers us": Number.isNaN(servers) ? undefined : servers,
-  };
 }

@@ -10,16 +10,18 @@ export interface Store {
   readonly access: Access;
   /** The data of each node, for benches that look at the files. */
   readonly folders?: readonly string[];
-  /** The time under load until it is hardly faster any more: what runs often is compiled while it runs. */
+  /** See `Contender`. */
   readonly warmUpMs: number;
 }
 
 /** How a load generator reaches a store. */
 export interface Access {
   readonly client: "murmurdb" | "cassandra-driver" | "redis" | "etcd3";
-  /** The folder where the npm package of that name is installed; for MurmurDB unused. */
+  /** The folder where the npm package of that name is installed, or that of a build of MurmurDB. */
   readonly folder: string;
   readonly addresses: readonly string[];
+  /** Cassandra's coordinators and its driver ask another node after this time. Without it, both keep their defaults. */
+  readonly speculatesAfterMs?: number;
 }
 
 /** Starts a store, and keeps each of its processes as soon as it runs. */

@@ -1,10 +1,12 @@
 /** MurmurDB, and the stores that it is compared with. */
-import { benchCluster, pidsOf } from "../shared/cluster.js";
+import type { Build } from "../release/builds.js";
+import type { Keep } from "../shared/closing.js";
+import { benchCluster, NODE_WARM_UP_MS, pidsOf } from "../shared/cluster.js";
 import { startCassandra } from "./cassandra.js";
 import { EtcdCluster, etcdVersion } from "./etcd.js";
 import { fetchedPackage } from "./fetched.js";
 import { startRedisWithClient } from "./redis.js";
-import { Missing, NODES, type Start } from "./store.js";
+import { Missing, NODES, type Start, type Store } from "./store.js";
 
 export const PEERS: ReadonlyMap<string, Start> = new Map([
   ["Cassandra", startCassandra],
@@ -13,19 +15,17 @@ export const PEERS: ReadonlyMap<string, Start> = new Map([
 ]);
 
 const ABOUT = {
-  group: "MurmurDB: one, or two of three replicas. It syncs each write to disk before it answers.",
-  os: "MurmurDB, os: the same with `durability: os`. The operating system decides when writes reach the disk.",
+  os: "MurmurDB: one, or two of three replicas. With `durability: os`, the operating system decides when writes reach the disk.",
+  group: "write-synced: a cluster of MurmurDB that syncs each write to disk before it answers, at QUORUM.",
 } as const;
 
-export function startMurmur(durability: "group" | "os"): Start {
-  return async (keep) => {
-    const cluster = await benchCluster(keep, { nodes: NODES, durability });
-    return {
-      about: ABOUT[durability],
-      warmUpMs: 20_000,
-      pids: pidsOf(cluster),
-      access: { client: "murmurdb", folder: "", addresses: cluster.urls },
-    };
+export async function startMurmur(keep: Keep, build: Build, durability: "group" | "os"): Promise<Store> {
+  const cluster = await benchCluster(keep, { nodes: NODES, durability }, build);
+  return {
+    about: ABOUT[durability],
+    warmUpMs: NODE_WARM_UP_MS,
+    pids: pidsOf(cluster),
+    access: { client: "murmurdb", folder: build.folder, addresses: cluster.urls },
   };
 }
 

@@ -1,12 +1,14 @@
 /** The CPU time of a get and a put in each build, with the nodes and the client of that build. */
+
 import { closingAfter, type Keep } from "../shared/closing.js";
-import { pidsOf } from "../shared/cluster.js";
+import { benchCluster, pidsOf } from "../shared/cluster.js";
 import { inFlight } from "../shared/in-flight.js";
 import { cpuMicros, readBytes } from "../shared/process-usage.js";
 import type { Table } from "../shared/report.js";
+import { COLD_BYTES } from "../shared/rounds.js";
 import { ratioSpread, spreadOf } from "../shared/spread.js";
 import { warmUp } from "../shared/warm-up.js";
-import { type Build, inOrderOf, moduleIn } from "./builds.js";
+import { type Build, clientIn, inOrderOf } from "./builds.js";
 
 export interface CostPlan {
   readonly nodes: number;
@@ -40,8 +42,6 @@ type Case = (typeof CASES)[number];
 const MEASURES = { "nodes us": "nodesMicros", "client us": "clientMicros", "requests/s": "perSecond" } as const;
 const VALUE = "v".repeat(100);
 const FILLING_AT_ONCE = 128;
-/** A round that has read more than this from the disk was not warm. */
-const COLD_BYTES = 2 ** 20;
 
 export function requestCosts(
   builds: readonly [Build, Build],
@@ -78,17 +78,8 @@ export function requestCosts(
 }
 
 async function started(keep: Keep, build: Build, { nodes, keys }: CostPlan): Promise<Running> {
-  const { startCluster } = await moduleIn<typeof import("../../src/testing/start-cluster.js")>(
-    build,
-    "testing/start-cluster.js",
-  );
-  const { DEFAULT_LIMITS } = await moduleIn<typeof import("../../src/core/config/limits.js")>(
-    build,
-    "core/config/limits.js",
-  );
-  const { MurmurClient } = await moduleIn<typeof import("../../src/client/client.js")>(build, "client/client.js");
-  const cluster = await startCluster({ nodes, durability: "group", limits: DEFAULT_LIMITS });
-  keep({ close: () => cluster.stop() });
+  const MurmurClient = await clientIn(build);
+  const cluster = await benchCluster(keep, { nodes }, build);
   const bucket = keep(new MurmurClient({ nodes: cluster.urls, timeoutMs: 10_000 })).bucket("values");
   const put = (key: number) => bucket.put(`key-${key}`, VALUE);
   await inFlight(FILLING_AT_ONCE, keys, put);

@@ -1,10 +1,21 @@
 /** The clusters of the benches: those of `murmurdb/testing`, but with the limits and the durability of production. */
-import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
-import { type ClusterOptions, startCluster, type TestCluster } from "../../src/testing/start-cluster.js";
+import type * as limits from "../../src/core/config/limits.js";
+import type * as testing from "../../src/testing/start-cluster.js";
+import type { ClusterOptions, TestCluster } from "../../src/testing/start-cluster.js";
 import { profileCluster } from "../profile/profile.js";
+import { type Build, moduleIn, THIS_BUILD } from "../release/builds.js";
 import type { Keep } from "./closing.js";
 
-export async function benchCluster(keep: Keep, options: ClusterOptions): Promise<TestCluster> {
+/** The time under load that V8 needs to compile the hot code of a new node. */
+export const NODE_WARM_UP_MS = 20_000;
+
+export async function benchCluster(
+  keep: Keep,
+  options: ClusterOptions,
+  build: Build = THIS_BUILD,
+): Promise<TestCluster> {
+  const { startCluster } = await moduleIn<typeof testing>(build, "testing/start-cluster.js");
+  const { DEFAULT_LIMITS } = await moduleIn<typeof limits>(build, "core/config/limits.js");
   const cluster = await startCluster({
     durability: "group",
     ...options,

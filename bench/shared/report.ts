@@ -2,6 +2,7 @@
  * The result of a bench: as a table for people, as JSON for programs, and as a picture and tables in Markdown for the docs.
  * The first three name the machine and the date, because the figures mean nothing without them.
  */
+
 import { mkdirSync, writeFileSync } from "node:fs";
 import { availableParallelism, loadavg } from "node:os";
 import { join } from "node:path";
@@ -9,6 +10,7 @@ import { type CurvePanel, curveChart } from "../../src/cli/bench/svg.js";
 import type { SizeOptions } from "../size/options.js";
 import type { SoakOptions } from "../soak/options.js";
 import { barChart } from "./bar-chart.js";
+import type { Choice } from "./choice.js";
 import type { Spread } from "./spread.js";
 import { type Timeline, timeChart } from "./time-chart.js";
 
@@ -18,6 +20,7 @@ export interface BenchOptions {
   readonly quick: boolean;
   /** For tests: the smallest run that still uses all code. */
   readonly tiny?: boolean;
+  readonly choice?: Choice;
   readonly size?: SizeOptions;
   readonly soak?: SoakOptions;
   /** Called with the present step. */

@@ -25,7 +25,7 @@ import { startCassandra } from "../other-stores/cassandra.js";
 import type { Access } from "../other-stores/store.js";
 import { profileCluster } from "../profile/profile.js";
 import { type Keep, temporaryFolder } from "../shared/closing.js";
-import { pidsOf } from "../shared/cluster.js";
+import { NODE_WARM_UP_MS, pidsOf } from "../shared/cluster.js";
 import { TESTING_FILE } from "./options.js";
 import { anyValue, keyOf } from "./values.js";
 
@@ -34,7 +34,7 @@ export interface GrowingStore {
   readonly access: Access;
   /** The data of each node. */
   readonly folders: readonly string[];
-  /** The time under load that new processes need until they are hardly faster any more. */
+  /** See `Contender`. */
   readonly warmUpMs: number;
   pids(): readonly (number | undefined)[];
   /** Starts the nodes anew, with the first `keys` keys. Undefined: the store is filled by requests alone. */
@@ -79,9 +79,9 @@ export async function growingMurmur(keep: Keep, checkout: string, shape: Shape):
   let filled = 0;
   return {
     about: `storage format ${format}, \`durability: ${durability}\`.`,
-    access: { client: "murmurdb", folder: "", addresses: cluster.urls },
+    access: { client: "murmurdb", folder: checkout, addresses: cluster.urls },
     folders,
-    warmUpMs: 6_000,
+    warmUpMs: NODE_WARM_UP_MS,
     pids: () => pidsOf(cluster),
     fill: async (keys) => {
       await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));

@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
 
 export interface SizeOptions {
+  readonly from?: number | undefined;
   readonly keys?: number | undefined;
   readonly bytes?: number | undefined;
   readonly nodes?: number | undefined;
@@ -14,6 +15,7 @@ export interface SizeOptions {
 
 /** For `parseArgs`. */
 export const SIZE_FLAGS = {
+  from: { type: "string" },
   keys: { type: "string" },
   bytes: { type: "string" },
   nodes: { type: "string" },
@@ -23,6 +25,7 @@ export const SIZE_FLAGS = {
 } as const;
 
 export const SIZE_HELP = `size also takes:
+  --from N      the keys of the first step; each further one has ten times as many (10000)
   --keys N      the last step (1000000)
   --bytes N     of a value (1000)
   --nodes N     1 to 3, and each holds every key (3)
@@ -33,10 +36,12 @@ export const SIZE_HELP = `size also takes:
 /** The module `murmurdb/testing` within a built checkout. */
 export const TESTING_FILE = join("dist", "src", "testing", "start-cluster.js");
 
-type Given = Pick<SizeOptions, "beside" | "synced" | "alone"> & { [Name in "keys" | "bytes" | "nodes"]?: string };
+type Given = Pick<SizeOptions, "beside" | "synced" | "alone"> & {
+  [Name in "from" | "keys" | "bytes" | "nodes"]?: string;
+};
 
 /** Throws a TypeError, as `parseArgs` does. */
-export function sizeOptionsOf({ keys, bytes, nodes, beside, synced, alone }: Given): SizeOptions {
+export function sizeOptionsOf({ from, keys, bytes, nodes, beside, synced, alone }: Given): SizeOptions {
   // npm runs a script in the folder of its package, and tells where it was called.
   const checkout = beside === undefined ? undefined : resolve(process.env.INIT_CWD ?? "", beside);
   if (checkout !== undefined && !existsSync(join(checkout, TESTING_FILE))) {
@@ -45,6 +50,7 @@ export function sizeOptionsOf({ keys, bytes, nodes, beside, synced, alone }: Giv
     );
   }
   return {
+    from: wholeNumber("from", from, 100, 1e9),
     keys: wholeNumber("keys", keys, 100, 1e9),
     bytes: wholeNumber("bytes", bytes, 1, DEFAULT_LIMITS.valueBytesMax),
     nodes: wholeNumber("nodes", nodes, 1, 3),

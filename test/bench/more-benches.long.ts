@@ -1,4 +1,5 @@
 /** The benches that need more than one kind of process or cluster, each run tiny; the profile; the end by a signal. */
+
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -6,7 +7,9 @@ import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { profiled } from "../../bench/profile/profile.js";
+import { lastRelease } from "../../bench/release/builds.js";
 import { closingAfter, temporaryFolder } from "../../bench/shared/closing.js";
+import { run as runSize } from "../../bench/size/size.js";
 import { eventually } from "../eventually.js";
 import { assertRuns, IN_PARTS } from "./shape.js";
 
@@ -15,6 +18,16 @@ const RUN = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
 const skip = spawnSync("redis-benchmark", ["--version"]).status === 0 ? false : "redis-benchmark is not installed";
 
 for (const name of IN_PARTS) test(`bench ${name}`, () => assertRuns(name));
+
+test("a comparison has only the chosen rows, with the last release as one more store", async () => {
+  const choice = { rows: ["warm-write"], stores: ["release"], rounds: 2 };
+  const { command, columns, rows } = await runSize({ quick: true, tiny: true, choice });
+  assert.equal(command, "npm run bench -- size --rows warm-write --stores release --rounds 2");
+  assert.deepEqual(
+    [rows.map(({ row }) => row), columns.at(-1)?.name],
+    [["warm-write, 200 keys"], `of ${lastRelease().name}`],
+  );
+});
 
 test("bench redis, with a profile for each command", { skip }, async () => {
   const { tables } = await profiled(() => assertRuns(REDIS));

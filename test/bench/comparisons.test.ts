@@ -1,0 +1,84 @@
+/** What the comparisons with other stores share: their options, their warm-up and rounds, and the counting of commits. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { commits } from "../../bench/compare-and-set/commits.js";
+import { Missing } from "../../bench/other-stores/store.js";
+import { ChosenStores, choiceOf, chosenRows } from "../../bench/shared/choice.js";
+import { ratioTable } from "../../bench/shared/round-tables.js";
+import { type Arm, type Round, Rounds } from "../../bench/shared/rounds.js";
+
+function roundOf(answers: number, more: Partial<Round> = {}): Round {
+  const usage = { cpuMicros: 0, serversMicros: 0, diskBytes: 0 };
+  return { answers, seconds: 1, failures: 0, complaint: undefined, tookMs: [], ...usage, ...more };
+}
+
+function armOf(name: string, more: Partial<Arm> = {}): Arm {
+  return {
+    row: "read",
+    store: { name, pids: [], warmUpMs: 30_000 },
+    load: async () => roundOf(1),
+    rounds: [],
+    ...more,
+  };
+}
+
+test("rows are chosen by name or by kind, and an unknown one lists them", () => {
+  const all = ["put/1", "put/16", "put-far/1"].map((name) => ({ name }));
+  const namesOf = (rows: string) => chosenRows(all, choiceOf({ rows })).map(({ name }) => name);
+  assert.deepEqual(namesOf("put"), ["put/1", "put/16"]);
+  assert.deepEqual(namesOf("put-far,put/1"), ["put/1", "put-far/1"]);
+  assert.throws(() => namesOf("put,get"), /no row "get"; the rows are put\/1, put\/16, put-far\/1/);
+});
+
+test("a missing store is left out with a note, unless it was asked for", async () => {
+  const start = () => Promise.reject(new Missing("it is not installed"));
+  const usual = new ChosenStores(["etcd", "release"], ["etcd"]);
+  for (const word of ["etcd", "release"]) await usual.start(word, start);
+  assert.deepEqual(usual.notes, ["Without etcd: it is not installed"]);
+  await assert.rejects(new ChosenStores(["etcd"], [], { stores: ["etcd"] }).start("etcd", start), /etcd: it is not/);
+  assert.throws(() => new ChosenStores(["etcd"], [], { stores: ["redis"] }), /choose among etcd, none/);
+});
+
+test("a store is warmed up while any of its loads gets faster, and then takes rounds of at least 5 s", async () => {
+  const rounds = new Rounds({ quick: false });
+  const rates = [10, 20, 30, 30, 30];
+  const lengths: number[] = [];
+  const load = async (lastingMs: number) => roundOf(rates[lengths.push(lastingMs) - 1] ?? 0);
+  const arm = armOf("a", { load });
+  await rounds.warm({ ...arm.store, warmUpMs: 12_000 }, [async () => roundOf(9000), load]);
+  await rounds.measure(arm);
+  assert.deepEqual(lengths, [2000, 2000, 2000, 2000, 2000, 5000]);
+  assert.throws(() => choiceOf({ seconds: "4" }), /--seconds: expected a whole number from 5/);
+});
+
+test("stores take turns in going first, and are compared round by round", async () => {
+  const rates = [20, 10, 100, 400];
+  const arms = ["this build", "etcd"].map((name) => armOf(name, { load: async () => roundOf(rates.shift() ?? 0) }));
+  await new Rounds({ quick: true, tiny: true, choice: { rounds: 2 } }).alternate(arms);
+  assert.deepEqual(ratioTable("", arms).rows[0]?.["of etcd"], { median: 3, least: 2, most: 4 });
+});
+
+test("a warm round that has read from the disk says so", () => {
+  const rounds = [roundOf(1), roundOf(1, { diskBytes: 7e6 })];
+  const notes = new Rounds({ quick: false }).notesOn([armOf("a", { rounds }), armOf("b", { rounds, isCold: true })]);
+  assert.deepEqual(notes.slice(2), ["read, a: it was not warm, and has read from the disk: 7 MB in round 2."]);
+});
+
+test("neither a failure nor a commit after the end of its round counts as a commit", async () => {
+  let nowMs = 0;
+  const call = async () => {
+    nowMs += 300;
+    if (nowMs === 600) throw Object.assign(new Error("timeout"), { mayHaveApplied: true });
+  };
+  const { answers, failures, unknownOutcomes, seconds } = await commits([call], 1000, 0, () => nowMs);
+  assert.deepEqual([answers, failures, unknownOutcomes, seconds], [2, 1, 1, 1]);
+});
+
+test("a call that never wins ends with its round", async () => {
+  let nowMs = 0;
+  const call = async (onRun: () => void) => {
+    for (; nowMs < 9000; nowMs += 300) onRun();
+  };
+  const { answers, failures, runs } = await commits([call], 1000, 0, () => nowMs);
+  assert.deepEqual([answers, failures, runs], [0, 0, 4]);
+});
