@@ -49,7 +49,8 @@ process.exitCode = build()
 function build() {
   // A packed package has its compiled files, and no sources.
   if (!existsSync(join(root, 'tsconfig.json'))) return 0
-  if (event === 'prepare' && folderOf('better-sqlite3') === undefined && !isWithinInstall) return install()
+  // Any dependency that is not optional tells whether they are installed.
+  if (event === 'prepare' && folderOf('uplot') === undefined && !isWithinInstall) return install()
   const typescript = folderOf('typescript')
   if (typescript === undefined) return withoutCompiler()
   if (!existsSync(command)) console.error('murmurdb: compiling the sources; the first time this takes up to a minute')

@@ -35,7 +35,8 @@ const npx = (words: readonly string[], cwd?: string) => run("npx", ["--no-instal
 /** Installs with the SQLite binding of this checkout, because compiling takes a minute, and sets free ports. */
 function install(...words: string[]): void {
   run("npm", [...words, ...QUIET]);
-  cpSync(join(checkout, "node_modules", "better-sqlite3"), join(modules, "better-sqlite3"), { recursive: true });
+  const compiled = join(checkout, "node_modules", "better-sqlite3");
+  if (existsSync(compiled)) cpSync(compiled, join(modules, "better-sqlite3"), { recursive: true });
   const file = join(modules, "murmurdb", "cluster.yaml");
   let next = 0;
   writeFileSync(

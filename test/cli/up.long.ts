@@ -137,9 +137,9 @@ test("the nodes stop by themselves when murmur up is killed, also one that the p
 test("an unsupported version of Node.js is refused, with the versions that are supported", async () => {
   for (const version of ["18.20.0", "20.18.9", "21.7.0", "22.13.1", "23.5.0"]) {
     assert.match(
-      (await runtimeTrouble(version)) ?? "",
+      runtimeTrouble(version) ?? "",
       new RegExp(`^Node.js ${version} is not supported; install 20\\.19 or later`),
     );
   }
-  assert.equal(await runtimeTrouble(), undefined);
+  assert.equal(runtimeTrouble(), undefined);
 });

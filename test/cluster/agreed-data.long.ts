@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import Database from "better-sqlite3";
 import { SPACE } from "../../src/core/replica/rows.js";
+import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
 import { type Answer, eachOf, ProcessCluster } from "../process-cluster.js";
@@ -161,7 +161,7 @@ test("when all owners of a key have lost their disks, only the operator can say 
 function unlearn(backups: string, key: string): number {
   const files = readdirSync(backups, { recursive: true, encoding: "utf8" }).filter((name) => /n\d\.db$/.test(name));
   return files.reduce((sum, name) => {
-    const file = new Database(join(backups, name));
+    const file = new (loadSqlite())(join(backups, name));
     const where = "substr(key, 1, 1) = ? AND instr(key, ?)";
     file.prepare(`DELETE FROM rows WHERE ${where}`).run(Buffer.of(SPACE.rows), Buffer.from(key));
     const records = file

@@ -2,18 +2,20 @@
  * Counts the records of an import that are replaced by a later record with the same key. The keys are in a temporary
  * SQLite database on disk, because those of a large file do not fit in memory.
  */
-import Database from "better-sqlite3";
+import type Sqlite from "better-sqlite3";
+import { loadSqlite } from "../../server/storage/sqlite-library.js";
 
 export class SeenKeys {
   replaced = 0;
   keys = 0;
   /** The first key that came twice, and where. */
   first: { readonly id: string; readonly places: readonly [number, number] } | undefined;
-  private readonly database: Database.Database;
-  private readonly insert: Database.Statement;
-  private readonly select: Database.Statement;
+  private readonly database: Sqlite.Database;
+  private readonly insert: Sqlite.Statement;
+  private readonly select: Sqlite.Statement;
 
   constructor() {
+    const Database = loadSqlite();
     this.database = new Database("");
     this.database.exec("CREATE TABLE seen (id TEXT PRIMARY KEY, place INTEGER) WITHOUT ROWID; BEGIN");
     this.insert = this.database.prepare("INSERT OR IGNORE INTO seen VALUES (?, ?)");

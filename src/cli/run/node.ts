@@ -3,11 +3,11 @@
  * end of the `murmur up` that started it.
  */
 
-import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Log } from "../../core/ports.js";
 import { type RunningNode, type StartOptions, type StartOutcome, startNode } from "../../server/start.js";
+import { loadSqlite } from "../../server/storage/sqlite-library.js";
 import { type LogFormat, openLog } from "../../server/system/log.js";
 import { FaultTransport } from "../../testing/fault-transport.js";
 import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
@@ -131,7 +131,7 @@ async function checkedConfig(id: string, options: NodeOptions): Promise<ClusterC
   const ids = config.nodes.map((candidate) => candidate.id);
   checkNodeIds([id], ids, sourceOf(path));
   if (options.data === undefined) expectNoDataInPackage(path, config.data);
-  const trouble = (path === undefined ? undefined : startTrouble(config, id, path)) ?? (await runtimeTrouble());
+  const trouble = (path === undefined ? undefined : startTrouble(config, id, path)) ?? runtimeTrouble();
   if (trouble !== undefined) throw new CommandFailure(EXIT.failure, trouble);
   return config;
 }
@@ -161,21 +161,16 @@ const LATEST_LISTED = 23;
  * Why a node cannot run here, or undefined: it needs a tested Node.js, and a better-sqlite3 whose binary fits it. One
  * sentence is clearer than the stack, or the segmentation fault, that would follow.
  */
-export async function runtimeTrouble(nodeVersion = process.versions.node): Promise<string | undefined> {
+export function runtimeTrouble(nodeVersion = process.versions.node): string | undefined {
   const [major = 0, minor = 0] = nodeVersion.split(".").map(Number);
   if (!isSupported(major, minor)) {
     return `Node.js ${nodeVersion} is not supported; install 20.19 or later, 22.14 or later, 23.6 or later, or 24`;
   }
-  const { version } = createRequire(import.meta.url)("better-sqlite3/package.json") as { version: string };
   try {
-    const { default: Database } = await import("better-sqlite3");
-    new Database(":memory:").close();
+    loadSqlite();
     return undefined;
   } catch (error) {
-    const [reason] = (error as Error).message.split("\n");
-    const remedy =
-      "run `npm rebuild better-sqlite3`, or with pnpm `pnpm approve-builds` (it downloads a binary, or compiles one in about a minute)";
-    return `better-sqlite3 ${version} has no binary that fits Node.js ${nodeVersion}: ${reason}; ${remedy}`;
+    return (error as Error).message;
   }
 }
 

@@ -3,9 +3,9 @@
  * could damage the store: see `checkSameSqlite`. Those nodes do not check that themselves. The thread gets a second copy
  * if the install has put better-sqlite3's binary at another path, as the change from its version 13 to 12 does.
  */
-import { loadSqlite } from "../storage/sqlite-library.js";
+import { loadSqliteOfEarlierRelease } from "../storage/sqlite-library.js";
 
-loadSqlite();
+loadSqliteOfEarlierRelease();
 const { sharedObjects } = process.report.getReport() as unknown as { sharedObjects: readonly string[] };
 const copies = sharedObjects.filter((file) => /better[-_]sqlite3.*\.node$/.test(file));
 if (copies.length > 1) {

@@ -9,8 +9,10 @@
  *   WAL by then.
  * - An error while opening becomes one sentence with the path and a remedy (`StorageOpenError`).
  */
+
 import type { StorageError } from "../../core/ports.js";
 import { StorageDamage } from "../../core/ports.js";
+import { NoSqliteError } from "./sqlite-library.js";
 import { markSuspect } from "./suspect-mark.js";
 
 /** The store cannot be opened. The message is one sentence that names the path and the remedy. */
@@ -93,6 +95,7 @@ function broken(file: string, message: string): DiskBroken {
 /** Turns an error while opening `dir` into a sentence with a remedy. Unknown errors are returned as they are. */
 export function openErrorOf(dir: string, error: unknown): unknown {
   if (error instanceof StorageOpenError) return error;
+  if (error instanceof NoSqliteError) return new StorageOpenError(error.message);
   const code = errorCode(error);
   const remedy = OPEN_REMEDIES.find(([pattern]) => pattern.test(code) || pattern.test(messageOf(error)));
   if (remedy === undefined) return error;
@@ -109,10 +112,6 @@ const NO_SPACE = "has no space left: free some, or choose a directory on another
 
 /** The first pattern that matches the code or the message of the error gives the remedy. */
 const OPEN_REMEDIES: ReadonlyArray<readonly [RegExp, string]> = [
-  [
-    /ERR_DLOPEN_FAILED|MODULE_NOT_FOUND|bindings file/,
-    "cannot be opened without the native part of better-sqlite3: run `npm rebuild better-sqlite3` (it needs python3, make and g++) or `npm install --foreground-scripts`, or with pnpm `pnpm approve-builds`, with the Node.js that runs MurmurDB",
-  ],
   [
     /^SQLITE_BUSY|^SQLITE_LOCKED/,
     "is in use by another process: stop that one, or give this node a directory of its own",

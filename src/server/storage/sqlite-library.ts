@@ -1,11 +1,29 @@
 /**
  * Loads better-sqlite3, and knows when its binary must not be trusted.
+ *
+ * Two versions are optional dependencies, and both write the same files. Version 13 contains its binaries, but needs
+ * Node.js 22 and glibc 2.34. Version 12 runs everywhere, once its install script has downloaded or compiled a binary.
  */
 import { readFileSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
+import { dirname, sep } from "node:path";
+import { getEnvironmentData, setEnvironmentData } from "node:worker_threads";
 import type Sqlite from "better-sqlite3";
 
 const require = createRequire(import.meta.url);
+
+/** Version 12 keeps the plain name, because earlier releases load that one. */
+const VERSION_12 = "better-sqlite3";
+const VERSION_13 = "better-sqlite3-13";
+/** With an older Node-API, version 13 does not throw, but crashes the process. */
+const CAN_TRY_13 = Number(process.versions.napi) >= 10;
+/** Threads inherit the chosen package under this name, since an install may have added the other one meanwhile. */
+const CHOICE = "murmurdb:sqlite";
+
+/** No version can be loaded. The message has the reasons and the remedy. */
+export class NoSqliteError extends Error {
+  override name = "NoSqliteError";
+}
 
 interface Library {
   readonly Database: typeof Sqlite;
@@ -18,15 +36,49 @@ let library: Library | undefined;
 
 /** Loads the library at the first call, so that a missing native part becomes an error with a remedy. */
 export function loadSqlite(): typeof Sqlite {
-  library ??= load();
+  library ??= loadFirstThatWorks();
   return library.Database;
 }
 
-function load(): Library {
-  const Database = require("better-sqlite3") as typeof Sqlite;
+/** Loads the library in a thread of a node of an earlier release, which passes no choice on. */
+export function loadSqliteOfEarlierRelease(): void {
+  library ??= load(VERSION_12);
+}
+
+function loadFirstThatWorks(): Library {
+  const chosen = getEnvironmentData(CHOICE) as string | undefined;
+  if (chosen !== undefined) return load(chosen);
+  const reasons: string[] = [];
+  for (const name of CAN_TRY_13 ? [VERSION_13, VERSION_12] : [VERSION_12]) {
+    try {
+      return load(name);
+    } catch (error) {
+      reasons.push(`${name}: ${reasonOf(error as NodeJS.ErrnoException)}`);
+    }
+  }
+  throw new NoSqliteError(
+    `SQLite cannot be loaded on Node.js ${process.versions.node} (${reasons.join("; ")}). ${REMEDY}`,
+  );
+}
+
+const REMEDY =
+  "Install MurmurDB anew with this Node.js, and with its optional dependencies. " +
+  "On Node.js 22 or later (on Linux with musl, or glibc 2.34 or later), `npm ci --ignore-scripts` is enough. " +
+  "Elsewhere the install script of better-sqlite3 must run, which needs python3, make and g++: " +
+  "use `npm ci --foreground-scripts`, or with pnpm `pnpm approve-builds`";
+
+function reasonOf({ code, message }: NodeJS.ErrnoException): string {
+  if (code === "MODULE_NOT_FOUND") return message.includes(".node'") ? "it has no binary" : "it is not installed";
+  return message.includes("bindings file") ? "it has no binary" : message.replaceAll("\n", " ");
+}
+
+function load(name: string): Library {
+  const Database = require(name) as typeof Sqlite;
   // The first connection loads the native part.
   new Database(":memory:").close();
-  const binary = Object.keys(require.cache).findLast((file) => file.endsWith("better_sqlite3.node"));
+  setEnvironmentData(CHOICE, name);
+  const folder = dirname(require.resolve(`${name}/package.json`)) + sep;
+  const binary = Object.keys(require.cache).find((file) => file.startsWith(folder) && file.endsWith(".node"));
   return { Database, binary, inode: inodeOf(binary) };
 }
 

@@ -1,14 +1,11 @@
 /** Reads the rows of running nodes directly from their database files. */
-import { createRequire } from "node:module";
 import { join } from "node:path";
-import type Sqlite from "better-sqlite3";
 import { type NodeId, type Row, StorageDamage } from "../../../src/core/ports.js";
 import { ALL_ROWS, stateOfRecord } from "../../../src/core/replica/rows.js";
+import { loadSqlite } from "../../../src/server/storage/sqlite-library.js";
 import { Table } from "../../../src/server/storage/table.js";
 import { differingRow } from "../../../src/sim/invariants.js";
 import type { TorturedCluster } from "./cluster.js";
-
-const require = createRequire(import.meta.url);
 
 /** Why the replicas are not equal; undefined if all owners have the same bytes, and each row matches its checksum. */
 export function apart(cluster: TorturedCluster): string | undefined {
@@ -39,7 +36,7 @@ function readableRows(dataDir: string): Row[] | undefined {
 }
 
 function rowsOf(dataDir: string): Row[] {
-  const Database = require("better-sqlite3") as typeof Sqlite;
+  const Database = loadSqlite();
   const database = new Database(join(dataDir, "store.db"), { readonly: true });
   try {
     return new Table(database).scan(ALL_ROWS.from, ALL_ROWS.to, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY);

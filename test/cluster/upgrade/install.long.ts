@@ -56,10 +56,14 @@ class Project {
 
   /** Gives the installed package a better-sqlite3 of its own, in new files. */
   installSqlite(): void {
-    const folder = join(this.installed, "dist/node_modules/better-sqlite3");
-    rmSync(folder, { recursive: true, force: true });
-    for (const part of ["package.json", "lib", "build/Release/better_sqlite3.node"]) {
-      cpSync(join(checkout, "node_modules/better-sqlite3", part), join(folder, part), { recursive: true });
+    for (const name of readdirSync(join(checkout, "node_modules")).filter((each) =>
+      each.startsWith("better-sqlite3"),
+    )) {
+      for (const part of ["package.json", "lib", "build/Release/better_sqlite3.node", "prebuilds"]) {
+        const path = join("node_modules", name, part);
+        if (existsSync(join(checkout, path)))
+          cpSync(join(checkout, path), join(this.installed, "dist", path), { recursive: true });
+      }
     }
   }
 
@@ -253,7 +257,7 @@ test("a store of this release starts no thread after better-sqlite3 was installe
     import { DEFAULT_LIMITS as limits } from "./src/core/config/limits.js";
     import { openStorage } from "./src/server/storage/storage.js";
     const store = openStorage({ dir: "store", durability: "os", limits, log: { info() {}, warn: console.log } });
-    const binary = "node_modules/better-sqlite3/build/Release/better_sqlite3.node";
+    const binary = process.report.getReport().sharedObjects.find((file) => /dist.node_modules.better-sqlite3/.test(file));
     copyFileSync(binary, "new.node");
     renameSync("new.node", binary);
     store.rebuild(() => store.close(() => {}));

@@ -35,11 +35,20 @@ const root = fileURLToPath(new URL("../../../../", import.meta.url));
 
 /** Why the tests of a release cannot run here; undefined: they can. */
 export function reasonToSkip({ commit }: Release): string | undefined {
+  const reason = lackOfSqlite() ?? lackOfHistory(commit);
+  if (process.env.MURMUR_REQUIRE_ALL === "1") assert.equal(reason, undefined);
+  return reason;
+}
+
+function lackOfSqlite(): string | undefined {
+  if (existsSync(join(root, "node_modules/better-sqlite3/build/Release/better_sqlite3.node"))) return undefined;
+  return "earlier releases need better-sqlite3 12: install python3, make and g++, and run `npm ci` again";
+}
+
+function lackOfHistory(commit: string): string | undefined {
   if (existsSync(folderOf(commit))) return undefined;
   if (spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`], { cwd: root }).status === 0) return undefined;
-  const reason = `git's history here lacks ${commit}: use a full clone, or run \`git fetch --unshallow\``;
-  assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", reason);
-  return reason;
+  return `git's history here lacks ${commit}: use a full clone, or run \`git fetch --unshallow\``;
 }
 
 /** The folder with the package.json and the dist/ of a release. */

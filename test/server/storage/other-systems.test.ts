@@ -1,7 +1,7 @@
 /** What Windows, macOS, shared folders and `nice` do otherwise than a plain Linux, with their errors put in. */
 import assert from "node:assert/strict";
 import fs from "node:fs";
-import { createRequire, syncBuiltinESMExports } from "node:module";
+import { syncBuiltinESMExports } from "node:module";
 import os from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -13,6 +13,7 @@ import { fileSystemOf } from "../../../src/server/storage/disk-room.js";
 import { syncDirectory } from "../../../src/server/storage/files.js";
 import { connect } from "../../../src/server/storage/open.js";
 import { RestoredStore } from "../../../src/server/storage/restored-store.js";
+import { loadSqlite } from "../../../src/server/storage/sqlite-library.js";
 import { openStorage } from "../../../src/server/storage/storage.js";
 import { temporaryFolder } from "../../cli/harness.js";
 import { close } from "./storage-real.js";
@@ -47,7 +48,7 @@ function isOpen(path: string): boolean {
 test("Windows, which syncs no folder and renames nothing that is open: start, backup and restore", async (context) => {
   if (process.platform !== "linux") return context.skip("open files are found in /proc");
   // SQLite is loaded first, because it chooses its binary by the name of the system.
-  new (createRequire(import.meta.url)("better-sqlite3"))(":memory:").close();
+  loadSqlite();
   const folder = fs.realpathSync(temporaryFolder());
   replace(context, process, { platform: "win32" });
   replace(context, fs, {

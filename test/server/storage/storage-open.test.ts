@@ -2,17 +2,16 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import type Sqlite from "better-sqlite3";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { openErrorOf, StorageOpenError } from "../../../src/server/storage/errors.js";
+import { loadSqlite } from "../../../src/server/storage/sqlite-library.js";
 import { openStorage } from "../../../src/server/storage/storage.js";
 import { close, makeTemporaryDirectory } from "./storage-real.js";
 
-const require = createRequire(import.meta.url);
-const Database = require("better-sqlite3") as typeof Sqlite;
+const Database = loadSqlite();
 const root = makeTemporaryDirectory();
 after(() => rmSync(root, { recursive: true }));
 
@@ -154,10 +153,8 @@ describe("opening a data directory", () => {
     const { stderr } = spawnSync(process.execPath, ["--input-type=module", "--eval", program], { encoding: "utf8" });
     assert.match(
       stderr,
-      /StorageOpenError: .*npm rebuild better-sqlite3.*python3, make and g\+\+.*--foreground-scripts/,
+      /StorageOpenError: .*different Node.js version.*python3, make and g\+\+.*--foreground-scripts/,
     );
-    const missing = openErrorOf("/data", new Error("Could not locate the bindings file. Tried:\n → build"));
-    assert.match(String(missing), /StorageOpenError: the data directory \/data .*npm rebuild better-sqlite3/);
   });
 
   test("names the remedy of every error that a file system gives", () => {
