@@ -10,7 +10,7 @@ import { type Authorize, NO_TOKEN } from "./arguments.js";
 import { Endpoint, HEALTH, type Health } from "./connection/endpoint.js";
 import type { CaCertificates } from "./connection/pool.js";
 import type { ClientLimits } from "./limits.js";
-import { type ClusterFacts, type NodeFacts, type RingFacts, RingView } from "./ring-view.js";
+import { type BucketLevels, type ClusterFacts, type NodeFacts, type RingFacts, RingView } from "./ring-view.js";
 import type { ClientWorld } from "./world.js";
 
 interface Candidate {
@@ -150,6 +150,10 @@ export class KnownNodes {
   }
 
   /** How long the values of a bucket live; undefined if for ever, and until a cluster is learned. */
+  consistencyOf(bucket: string): BucketLevels | undefined {
+    return this.ring?.consistencyOf(bucket);
+  }
+
   ttlMsOf(bucket: string): number | undefined {
     return this.ring?.ttlMsOf(bucket);
   }

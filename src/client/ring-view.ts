@@ -43,8 +43,12 @@ export interface BucketDescription {
   readonly ttlMs?: number | undefined;
 }
 
+/** The levels of the requests that name none. */
+export type BucketLevels = Readonly<Record<"read" | "write", string | number>>;
+
 interface BucketFacts extends BucketDescription {
   readonly bucket: string;
+  readonly consistency?: BucketLevels;
   readonly replication: unknown;
   /** The index of the bucket's placement in the ring. Nodes before release 0.2.0 do not say it: there the replication decides. */
   readonly placement?: number;
@@ -68,6 +72,7 @@ interface Bucket<Node> {
   readonly type: string;
   readonly hasCells: boolean;
   readonly ttlMs: number | undefined;
+  readonly consistency: BucketLevels | undefined;
   /** The owners of each partition, in preference order. */
   readonly owners: readonly (readonly Node[])[];
 }
@@ -85,10 +90,10 @@ export class RingView<Node> {
     const placed = ring.placements.map(({ owners }) => owners.map((row) => row.flatMap((id) => members.get(id) ?? [])));
     const texts = ring.placements.map(({ replication }) => canonical(replication));
     const bucketOf = (facts: Omit<BucketFacts, "bucket">): Bucket<Node> => {
-      const { type, cells, writes, ttlMs, replication, placement } = facts;
+      const { type, cells, writes, ttlMs, consistency, replication, placement } = facts;
       const owners = placed[placement ?? texts.indexOf(canonical(replication))];
       if (owners?.length !== ring.partitions) throw new Error("a bucket has no placement");
-      return { type: writes ?? cells ?? type, hasCells: cells !== undefined, ttlMs, owners };
+      return { type: writes ?? cells ?? type, hasCells: cells !== undefined, ttlMs, consistency, owners };
     };
     this.defaults = bucketOf(cluster.defaults);
     this.buckets = new Map(cluster.buckets.map((facts) => [facts.bucket, bucketOf(facts)]));
@@ -103,6 +108,10 @@ export class RingView<Node> {
   /** Whether a bucket is of type `row`; undefined if the cluster has not named it. */
   hasCells(bucket: string): boolean | undefined {
     return this.buckets.get(bucket)?.hasCells;
+  }
+
+  consistencyOf(bucket: string): BucketLevels | undefined {
+    return (this.buckets.get(bucket) ?? this.defaults).consistency;
   }
 
   ttlMsOf(bucket: string): number | undefined {
