@@ -261,7 +261,7 @@ export class IncrementCoalescer {
     private readonly bucket: string,
     private readonly windowMs: number,
   ) {
-    this.requests = new SumRequests(shared);
+    this.requests = new SumRequests({ ...shared, isBackground: true });
   }
 
   /** Whether an increment with these options may be added to others. */

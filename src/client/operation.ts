@@ -18,6 +18,7 @@ import {
   retryRuleFor,
 } from "./retry.js";
 import type { ClientParts } from "./shared.js";
+import { CallTrace, isTraced } from "./tracing/channels.js";
 
 export interface Call {
   /** `key`: about a single key, for one of its owners. `bulk`: a batch or a page, which any node can serve. */
@@ -76,6 +77,7 @@ class Operation {
   /** A node was told that it gets a repeated attempt. */
   private wasMarked = false;
   private lastError: MurmurError | undefined;
+  private trace: CallTrace | undefined;
   private cancelDeadline: () => void = nothing;
   private cancelWait: (() => void) | undefined;
   private cancelHedge: (() => void) | undefined;
@@ -140,6 +142,10 @@ class Operation {
     const done = (outcome: HttpOutcome) => this.onOutcome(flight, outcome, isHedge);
     try {
       const request = withBeganHeader(this.call.request(this.sentTimeoutMs, repeatedMs), this.attempts.beganUs);
+      if (this.tried.length === 1 && isTraced()) this.trace = new CallTrace(this.parts, request, this.call.isWrite);
+      this.trace?.onAttempt(endpoint.url, isHedge);
+      // A subscriber may have aborted the call.
+      if (this.isOver) return;
       flight = this.call.kind === "key" ? endpoint.send(request, done) : endpoint.sendBulk(request, done);
       this.underWay.add(flight);
     } catch (error) {
@@ -216,6 +222,7 @@ class Operation {
       return this.onFailure(endpoint, taken || failureOf(outcome, call.isWrite, endpoint.url), outcome);
     if (isHedge) this.parts.stats.hedgesWon++;
     this.end();
+    this.trace?.onAnswered(endpoint.url, outcome as HttpAnswer);
   }
 
   private onFailure(endpoint: Endpoint, failure: AttemptFailure, outcome: HttpOutcome): void {
@@ -254,6 +261,7 @@ class Operation {
     if (this.isOver) return;
     this.end();
     this.call.onFailed(reason);
+    this.trace?.onFailed(reason);
   }
 
   /** Reads first what has already arrived: if this process was paused, the nodes may have answered in time. */

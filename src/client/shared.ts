@@ -44,6 +44,8 @@ export interface ClientParts extends Admission {
   /** The levels of calls that have none. */
   readonly levels: Levels;
   readonly mayHedge: boolean;
+  /** The calls are made for many callers at once, so a trace counts them to none. */
+  readonly isBackground?: boolean;
   readonly locks: Locks;
   readonly watches: Watches;
   /** Feeds and watches wait and retry without end, so they use up neither the places nor the retries of other calls. */

@@ -1,0 +1,77 @@
+/**
+ * Publishes the calls of all clients on `node:diagnostics_channel`.
+ */
+import { channel } from "node:diagnostics_channel";
+import { asBuffer } from "../../util/bytes.js";
+import type { HttpAnswer, HttpRequest } from "../connection/messages.js";
+import { MurmurError } from "../errors.js";
+import type { ClientParts } from "../shared.js";
+import { subjectOf } from "./subject.js";
+import type { TracedAttempt, TracedCall, TracedOutcome } from "./types.js";
+
+export const CALL_START = channel("murmurdb:call:start");
+export const CALL_RESEND = channel("murmurdb:call:resend");
+export const CALL_END = channel("murmurdb:call:end");
+
+/** A value may have megabytes, which no collector of traces takes. */
+export const TEXT_LENGTH_MAX = 1024;
+
+export function isTraced(): boolean {
+  return CALL_START.hasSubscribers || CALL_RESEND.hasSubscribers || CALL_END.hasSubscribers;
+}
+
+export class CallTrace {
+  private readonly call: TracedCall & { attempts: TracedAttempt[]; outcome: TracedOutcome | undefined };
+
+  /** `request` is that of the first attempt. */
+  constructor(parts: ClientParts, request: HttpRequest, isWrite: boolean) {
+    const { operation, bucket, index, level, items, keys, isFollowing } = subjectOf(request);
+    const defaults = bucket === undefined ? undefined : parts.knownNodes.consistencyOf(bucket);
+    this.call = {
+      operation,
+      bucket,
+      index,
+      level: level === "default" ? defaults?.[isWrite ? "write" : "read"].toString() : level,
+      items,
+      isBackground: isFollowing === true || parts.isBackground === true,
+      attempts: [],
+      outcome: undefined,
+      keys: () => keys,
+      text: () => textOf(request),
+    };
+  }
+
+  onAttempt(node: string, isHedge: boolean): void {
+    const { call } = this;
+    const isFirst = call.attempts.length === 0;
+    const laterKind = isHedge ? "hedge" : "retry";
+    call.attempts.push({ kind: isFirst ? "first" : laterKind, node });
+    (isFirst ? CALL_START : CALL_RESEND).publish(call);
+  }
+
+  onAnswered(node: string, { status, body }: HttpAnswer): void {
+    this.end({ ok: true, node, status, failedItems: this.call.operation === "batch" ? failedIn(body) : undefined });
+  }
+
+  onFailed(error: unknown): void {
+    const facts = error instanceof MurmurError ? error : undefined;
+    this.end({ ok: false, node: facts?.node ?? this.call.attempts.at(-1)?.node, status: facts?.status, error });
+  }
+
+  private end(outcome: TracedOutcome): void {
+    this.call.outcome = outcome;
+    CALL_END.publish(this.call);
+  }
+}
+
+function textOf({ method, path, body }: HttpRequest): string {
+  const value = body === undefined ? "" : ` ${asBuffer(body).toString("utf8", 0, TEXT_LENGTH_MAX)}`;
+  return `${method} ${path}${value}`.slice(0, TEXT_LENGTH_MAX);
+}
+
+/** The call has taken the answer, so it is a JSON object. Its fields are checked only later. */
+function failedIn(body: Uint8Array): number | undefined {
+  const { results } = JSON.parse(asBuffer(body).toString());
+  if (!Array.isArray(results)) return undefined;
+  return results.filter((item) => item?.status >= 400 && item.status !== 404 && item.status !== 412).length;
+}

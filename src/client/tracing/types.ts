@@ -1,0 +1,46 @@
+/**
+ * What the client publishes on `node:diagnostics_channel`. docs/tracing.md names the channels.
+ */
+
+/** One request to the cluster, with all its retries and hedges. All messages about it are the same object. */
+export interface TracedCall {
+  /** What is asked for, such as `get`, `put` or `batch`. */
+  readonly operation: string;
+  /** Undefined if the call concerns several buckets, or none. */
+  readonly bucket: string | undefined;
+  /** The index of a query. */
+  readonly index: string | undefined;
+  /** The consistency level of the call, or else of its bucket if the client has learned it. In a batch, writes decide. */
+  readonly level: string | undefined;
+  /** How many reads, writes and checks a batch or a transaction has. */
+  readonly items: number | undefined;
+  /** The call follows a feed, or sends the increments of many callers. So it is not part of any one caller's work. */
+  readonly isBackground: boolean;
+  /** The attempts so far. */
+  readonly attempts: readonly TracedAttempt[];
+  /** Undefined until the call has ended. */
+  readonly outcome: TracedOutcome | undefined;
+  /** Returns the keys that the call names. Keys are no field, so that a logged message does not show them. */
+  keys(): string[];
+  /** Returns the beginning of the HTTP request, with keys and values, but without headers. */
+  text(): string;
+}
+
+export interface TracedAttempt {
+  readonly kind: "first" | "retry" | "hedge";
+  /** The address of the node. */
+  readonly node: string;
+}
+
+export interface TracedOutcome {
+  /** False: the call has failed with `error`. */
+  readonly ok: boolean;
+  /** The address of the node that has answered, or that was asked last. */
+  readonly node: string | undefined;
+  /** The HTTP status, if a node has answered. */
+  readonly status: number | undefined;
+  /** How many items of a batch have failed. A missing key and an unmet condition do not count. */
+  readonly failedItems?: number | undefined;
+  /** A MurmurError, or the reason of the caller's signal. Its message may name keys. */
+  readonly error?: unknown;
+}
