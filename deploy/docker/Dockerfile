@@ -4,10 +4,10 @@
 #
 # docs/deployment.md tells how to run it.
 
-# This stage has a compiler, for machines without a prebuilt SQLite binding.
+# This stage has a compiler, for processors other than x64 and arm64, for which SQLite comes without a binary.
 FROM node:24 AS install
 WORKDIR /opt/murmur
-COPY murmurdb-*.tgz ./
+COPY murmurdb-[0-9]*.tgz ./
 RUN npm init --yes \
  && npm pkg set --json 'allowScripts={"better-sqlite3":true}' \
  && npm install --omit=dev ./murmurdb-*.tgz lua-redis-wasm@1.5.0 \
