@@ -16,6 +16,7 @@ import { REGRESSION_MUTANTS } from "./regression-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
 import { REPEATED_WRITE_MUTANTS } from "./repeated-write-mutants.js";
 import { DURABILITY_MUTANTS, MERGE_MUTANTS, STAMP_MUTANTS, VOTE_MUTANTS } from "./replica-mutants.js";
+import { SQLITE_MUTANTS } from "./sqlite-mutants.js";
 import { HINT_MUTANTS, REAPER_MUTANTS } from "./tombstone-mutants.js";
 import { DIRECTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from "./transaction-mutants.js";
 import { LATTICE_MUTANTS, MINTING_MUTANTS } from "./update-mutants.js";
@@ -49,6 +50,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DEAD_VALUE_MUTANTS,
   ...LAYOUT_MUTANTS,
   ...REPEATED_WRITE_MUTANTS,
+  ...SQLITE_MUTANTS,
   ...REGRESSION_MUTANTS,
 ];
 
