@@ -105,3 +105,18 @@ function versionIn(tag: string, owner: ContextKey): Stamp | undefined {
   if (token === undefined || context === undefined || !isContextOf(owner, token)) return undefined;
   return lastStampOf(context);
 }
+
+/** The condition of an item of a transaction, which may have `ifExists` in place of the `other` conditions. */
+export function withIfExists(
+  ifExists: unknown,
+  other: Condition | undefined,
+  place: string,
+): Condition | undefined | Problem {
+  if (ifExists === undefined || ifExists === null) return other;
+  // Some would mean no condition by false, and others the opposite one.
+  if (ifExists !== true)
+    return badRequest(`${place}.ifExists: takes only true; for a key without a value, give ifAbsent: true`);
+  return other === undefined
+    ? { kind: "present" }
+    : badRequest(`${place}: takes one of ifExists, ifAbsent and ifVersion`);
+}

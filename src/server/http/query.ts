@@ -76,6 +76,8 @@ export interface KeyQuery {
   /** Whether the bucket's merge function is applied. With `merge=never`, siblings are answered as they are. */
   merge: boolean;
   ttlMs: number | undefined;
+  /** With `ttl=keep`, the new value expires when the old one would have. */
+  keepsExpiry: boolean;
   /** The client's own stamp, in microseconds since 1970. */
   stampUs: number | undefined;
   /** How long after its first attempt a repeated write was sent. */
@@ -241,6 +243,7 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
     readRepair: true,
     merge: true,
     ttlMs: bucket.ttlMs,
+    keepsExpiry: false,
     stampUs: undefined,
     repeatedMs: undefined,
     fence: undefined,
@@ -343,7 +346,9 @@ export function timeoutMsOf(text: string, { requestDeadlineMsMax }: Limits): num
   });
 }
 
-function takeTtl(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
+function takeTtl(query: KeyQuery, value: string, { isAgreed }: BucketConfig, limits: Limits): Problem | undefined {
+  query.keepsExpiry = value === "keep";
+  if (query.keepsExpiry) return isAgreed ? undefined : new Problem("type-mismatch", `ttl: keep ${ONLY_AGREED}`);
   const ttlMs = parseDurationMs(value);
   if (ttlMs === undefined || ttlMs === 0) {
     return badRequest(`ttl takes a duration such as 60s or 12h, not ${quoted(value)}`);

@@ -12,6 +12,7 @@ import { type Content, hasValue } from "../../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
 import type { Address } from "../address.js";
 import { viewOfPart } from "../collection-parts.js";
+import { expiryText } from "../expiry.js";
 import {
   acceptsEnvelope,
   addTiming,
@@ -130,6 +131,8 @@ function answer({ edge, request, response, address }: HttpCall, query: KeyQuery,
     list,
   } = keyHeaders(owner, context, outcome.replicas, formOf(outcome, accept), edge.bucket(address.bucket).isAgreed);
   list.push("Vary", "Accept");
+  const expiresAt = expiryText(contents);
+  if (expiresAt !== undefined) list.push("Murmur-Expires", expiresAt);
   // Preconditions apply only to what would be answered by 200 (RFC 9110, 13.2.1).
   const unmet = contents.length === 1 ? unmetStatus(request.headers, etag) : undefined;
   if (unmet === 304) {

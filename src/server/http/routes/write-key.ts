@@ -4,12 +4,13 @@
 
 import type { IncomingHttpHeaders } from "node:http";
 import { performance } from "node:perf_hooks";
-import type { WriteRequest } from "../../../core/coordinator/coordinator.js";
+import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Op } from "../../../core/crdt/operation.js";
 import type { Address } from "../address.js";
 import { clockHeader } from "../clock-header.js";
+import { keepExpiries, keepRefusal } from "../expiry.js";
 import {
   attemptOf,
   clientContextOf,
@@ -60,7 +61,7 @@ export function put(call: HttpCall): Problem | undefined {
     idWithStampRefusal(options.idKey, query.stampUs) ?? stampRefusal(edge, query.stampUs, options.context);
   if (refusedStamp !== undefined) return refusedStamp;
   const bodyBytes = expectedBytes(headers, edge.limits.valueBytesMax);
-  const refusal = edge.enter(bodyBytes);
+  const refusal = (query.keepsExpiry ? keepRefusal(options.condition) : undefined) ?? edge.enter(bodyBytes);
   if (refusal !== undefined) return refusal;
   readBody(edge, request, response, { what: "a value", bytesMax: edge.limits.valueBytesMax }, (value) => {
     if (value === undefined) return edge.leave(bodyBytes);
@@ -150,7 +151,7 @@ function write(
     level,
     deadlineMs,
   };
-  edge.node.write(request, (outcome) => {
+  const answer = (outcome: WriteOutcome): void => {
     edge.leave(bodyBytes);
     edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     const clock = clockHeader(edge, attempt, !outcome.ok);
@@ -158,7 +159,11 @@ function write(
     edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
     if (isPostKind(op.kind) && !isMinimal) answerChanged(edge, response, owner, op.kind, outcome);
     else answerStored(edge, response, owner, outcome, clock);
-  });
+  };
+  if (!query.keepsExpiry) return edge.node.write(request, answer);
+  keepExpiries(edge, { writes: [request], keeping: [request], deadlineMs }, answer, ([kept], leftMs) =>
+    edge.node.write({ ...(kept as WriteRequest), deadlineMs: leftMs }, answer),
+  );
 }
 
 function answerStored(

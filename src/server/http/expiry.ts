@@ -1,0 +1,76 @@
+/**
+ * Expiry over HTTP: the time that reads answer, and writes with `ttl=keep`.
+ *
+ * Such a write names the version that it replaces, and the expiry of a version never changes. So the node reads the key,
+ * and makes an ordinary put with that expiry. If it has read a later version, the condition of that put fails.
+ */
+import type { TransactionKey } from "../../core/agreement/transactions/transaction-api.js";
+import type { Failed, WriteRequest } from "../../core/coordinator/coordinator.js";
+import { dueAtMs } from "../../core/crdt/agreed-expiry.js";
+import type { Content } from "../../core/crdt/lattice.js";
+import type { Condition } from "../../core/rpc/agreement-messages.js";
+import { badRequest, type Problem } from "./problem.js";
+import type { Edge } from "./server/edge.js";
+
+/** When the last of these values expires. Undefined if one of them never does, or if there is none. */
+export function lastExpiryMs(contents: readonly Content[]): number | undefined {
+  let lastMs: number | undefined;
+  for (const content of contents) {
+    const dueMs = dueAtMs(content);
+    if (dueMs === undefined) return undefined;
+    lastMs = Math.max(lastMs ?? 0, dueMs);
+  }
+  return lastMs;
+}
+
+/** The same time as answers have it. */
+export function expiryText(contents: readonly Content[]): string | undefined {
+  const lastMs = lastExpiryMs(contents);
+  return lastMs === undefined ? undefined : new Date(lastMs).toISOString();
+}
+
+/** Refuses `ttl=keep` unless the condition says which value is replaced, or that there is none. */
+export function keepRefusal(condition: Condition | undefined, place = ""): Problem | undefined {
+  if (condition?.kind === "versions" || condition?.kind === "absent") return undefined;
+  return badRequest(
+    `${place}ttl: keep needs the version whose expiry it keeps: read the key and give its version, or call update or transaction of the client`,
+  );
+}
+
+/**
+ * Calls `onReady` with all writes and the time that is left for them, or else `onFailed`. Those in `keeping` then have
+ * the expiry of their key's value. A write that creates its key stays as it is, with the ttl of its bucket.
+ */
+export function keepExpiries<Write extends TransactionKey & Pick<WriteRequest, "op" | "condition">>(
+  edge: Edge,
+  {
+    writes,
+    keeping,
+    deadlineMs,
+  }: { readonly writes: readonly Write[]; readonly keeping: readonly Write[]; readonly deadlineMs: number },
+  onFailed: (failed: Failed) => void,
+  onReady: (writes: readonly Write[], leftMs: number) => void,
+): void {
+  const replacing = keeping.filter(({ condition }) => condition?.kind === "versions");
+  if (replacing.length === 0) return onReady(writes, deadlineMs);
+  const untilMs = performance.now() + deadlineMs;
+  const ready = [...writes];
+  let pending = replacing.length;
+  let failed: Failed | undefined;
+  for (const write of replacing) {
+    const { bucket, key, sort } = write;
+    const { hedge } = edge.bucket(bucket);
+    // A weaker read could find an earlier version than the one that the write names.
+    edge.reads.read({ bucket, key, sort, level: "QUORUM", deadlineMs, hedge, readRepair: true }, (outcome) => {
+      if (!outcome.ok) failed ??= outcome;
+      else
+        ready[writes.indexOf(write)] = {
+          ...write,
+          op: { ...write.op, expiresAtMs: lastExpiryMs(outcome.view.contents) },
+        };
+      if (--pending > 0) return;
+      if (failed !== undefined) onFailed(failed);
+      else onReady(ready, Math.max(1, Math.floor(untilMs - performance.now())));
+    });
+  }
+}
