@@ -120,8 +120,9 @@ export function clientReference(): string {
   const withFields = ({ name, comment, head, members }: Declaration): string[] => {
     if (head.startsWith("type ")) return [`### ${name}`, comment, fenced(head), linksOf(head, name)];
     const base = / extends (.*) \{/.exec(head)?.[1];
-    const rows = members.map(({ comment, code }) => {
-      const cells = [`\`${code}\``, `${comment.replace(/```\w*/g, "`")} ${linksOf(code, name)}`];
+    const rows = withOverloads(members).map(({ comment, code }) => {
+      const signatures = code.replaceAll("\n", "`<br>`");
+      const cells = [`\`${signatures}\``, `${comment.replace(/```\w*/g, "`")} ${linksOf(code, name)}`];
       return `| ${cells.map((cell) => cell.replace(/\s+/g, " ").replaceAll("|", "\\|").trim()).join(" | ")} |`;
     });
     const table = rows.length === 0 ? "" : ["| member | description |", "|---|---|", ...rows].join("\n");

@@ -11,6 +11,7 @@ import type { Random } from "../util/seeded-random.js";
 import { durationText, parseDurationMs, TIMER_MS_MAX, wholeMs } from "../util/text.js";
 import type { BatchLevels, BatchOptions } from "./batch-types.js";
 import { badRequest } from "./errors.js";
+import { shown } from "./json.js";
 import type { Abort, Consistency, DeleteOptions, LevelOptions, MurmurClientOptions, PutOptions } from "./options.js";
 
 const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
@@ -20,7 +21,9 @@ const LONE_SURROGATE = /\p{Surrogate}/u;
 
 export function checkBucket(name: string): void {
   if (typeof name === "string" && NAME.test(name)) return;
-  throw badRequest(`a bucket's name is 1 to 64 of A-Z a-z 0-9 _ . - and not dots alone, not ${JSON.stringify(name)}`);
+  if (typeof Object(name).name === "string")
+    throw badRequest("this call takes the name of a bucket, not an object: give it bucket.name");
+  throw badRequest(`a bucket's name is 1 to 64 of A-Z a-z 0-9 _ . - and not dots alone, not ${shown(name)}`);
 }
 
 export function checkKey(key: string, what = "key"): void {
@@ -32,7 +35,7 @@ export function checkKey(key: string, what = "key"): void {
 }
 
 export function checkText(text: string, what: string): void {
-  if (typeof text !== "string") throw badRequest(`${what} is a string, not ${JSON.stringify(text)}`);
+  if (typeof text !== "string") throw badRequest(`${what} is a string, not ${shown(text)}`);
   if (LONE_SURROGATE.test(text)) throw badRequest(`${what} has half of a surrogate pair: it is not Unicode text`);
 }
 

@@ -4,6 +4,7 @@
 
 import type { BatchChange, BatchDelete, BatchOptions, BatchPut } from "./batch-types.js";
 import { badRequest } from "./errors.js";
+import { shown } from "./json.js";
 import { CONCERNS, type Concerns, checkOptions, concernsOfEdit, OPTION_NAMES, warnOnce } from "./option-checks.js";
 import type { Meaning } from "./option-meanings.js";
 import { isAdding, isRemoving } from "./values.js";
@@ -69,7 +70,7 @@ function concernsOf({ delete: isDelete, op }: AnyWrite): Concerns {
 function checkAction(write: AnyWrite, concerns: Concerns, place: string): void {
   const { delete: isDelete = false, op, value } = write;
   if (typeof isDelete !== "boolean" && isDelete !== null) {
-    throw badRequest(`${place}.delete takes true or false, not ${JSON.stringify(isDelete)}`);
+    throw badRequest(`${place}.delete takes true or false, not ${shown(isDelete)}`);
   }
   const actions = [
     ...(isDelete === true ? ["delete"] : []),

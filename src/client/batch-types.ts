@@ -8,6 +8,7 @@ import type {
   GetResult,
   LevelOptions,
   MapEdit,
+  Narrowed,
   Plain,
   SetEdit,
   WriteResult,
@@ -138,4 +139,10 @@ export interface BatchResult<Value = unknown> {
   readonly reads: readonly BatchReadResult<Value>[];
   /** One result for each of `writes`. */
   readonly writes: readonly BatchWriteResult[];
+}
+
+/** The results of a batch with `single: true`. */
+export interface SingleBatchResult<Value = unknown> extends BatchResult<Value> {
+  /** One result for each of `reads`, whose `value` is defined if it was `found`. */
+  readonly reads: readonly (Narrowed<Exclude<BatchReadResult<Value>, BatchFailed>, Value> | BatchFailed)[];
 }

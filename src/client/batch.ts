@@ -29,8 +29,10 @@ import { mayHaveBeenApplied } from "./retry.js";
 import type { ClientParts } from "./shared.js";
 import {
   type Base64Value,
+  type Expiring,
   encodeInPlace,
   encodeValue,
+  expiryOf,
   innerValue,
   plainOf,
   severalOf,
@@ -296,7 +298,7 @@ function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, plac
 }
 
 /** One item of the answer, with the fields that a request for this key alone would get. */
-interface Item extends Partial<Omit<ErrorFacts, "status">> {
+interface Item extends Partial<Omit<ErrorFacts, "status">>, Expiring {
   readonly status: number;
   readonly value?: string;
   readonly contentType?: string;
@@ -316,13 +318,22 @@ function readResult(item: Item, node: string, type: string | undefined): BatchRe
       found: status === 300,
       ...severalOf(siblings.map(siblingOf)),
       context,
+      ...expiryOf(item),
       ...plainOf(type, undefined),
     };
   }
   if (status !== 200 || value === undefined || contentType === undefined) return failed(item, node);
   const contents = singleOf({ value, contentType });
   const versioned = type === "agreed" || item.fence !== undefined ? { version: context } : {};
-  return { ok: true, found: true, ...contents, context, ...versioned, ...plainOf(type, contents.value) };
+  return {
+    ok: true,
+    found: true,
+    ...contents,
+    context,
+    ...versioned,
+    ...expiryOf(item),
+    ...plainOf(type, contents.value),
+  };
 }
 
 /** `isUnknown`: an earlier attempt may have applied this write, even if the last one was refused. */

@@ -11,19 +11,18 @@ import {
   idempotencyKeyOf,
   idempotencyOptionOf,
   isCreation,
-  type Levels,
   levelOf,
   NO_LEVELS,
   ttlOf,
   versionOf,
 } from "./arguments.js";
-import { countdown, learnBuckets, learnNow } from "./cluster-call.js";
+import { countdown, learnBuckets, writeRefusalOfOldNode } from "./cluster-call.js";
 import { addMany, IncrementCoalescer } from "./coalesced-increments.js";
 import { type ReadKey, readField, readHas, readSize } from "./collection-parts.js";
 import type { EditOptions, HasResult } from "./collection-types.js";
+import { conditionOf, ifMet, readingOf, withIdempotencyKey } from "./conditional-writes.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
-import { timeUsOf } from "./contexts.js";
-import { badRequest, MurmurError, promised, SiblingsError } from "./errors.js";
+import { badRequest, promised, SiblingsError } from "./errors.js";
 import { changesOf } from "./feed/changes.js";
 import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
 import { watchKey } from "./feed/watch.js";
@@ -40,11 +39,12 @@ import {
   listKeys,
   rangeOf,
 } from "./listing.js";
+import { ageMsOf, ttlOfLockKey } from "./lock-times.js";
 import type { LockKeys, Written } from "./locks.js";
+import { entriesOf, getMany } from "./many-keys.js";
 import { begin, type Call, type CallBounds } from "./operation.js";
 import { CONCERNS, checkOptions, concernsOfEdit } from "./option-checks.js";
 import type {
-  Abort,
   AddManyOptions,
   AddResult,
   Bucket,
@@ -61,8 +61,13 @@ import type {
   DeleteCellsOptions,
   DeletedCells,
   DeleteOptions,
+  EntriesOptions,
+  Entry,
+  GetManyOptions,
+  GetManyResult,
   GetOptions,
   GetResult,
+  KeyList,
   KeyPage,
   KeysOptions,
   Leader,
@@ -102,7 +107,7 @@ const GET_HEADERS = ["Accept", "application/json"];
 
 export class ClientBucket implements Bucket {
   readonly name: string;
-  private readonly shared: ClientParts;
+  readonly shared: ClientParts;
   private readonly sums: IncrementCoalescer | undefined;
 
   /** `coalesceMs`: how long increments wait to be sent together; 0: each is sent at once. */
@@ -115,6 +120,22 @@ export class ClientBucket implements Bucket {
 
   get<Value = unknown>(key: string, options: GetOptions = NO_OPTIONS): Promise<GetResult<Value>> {
     return this.read(key, "", options);
+  }
+
+  getMany<Value>(keys: KeyList, options: GetManyOptions = NO_OPTIONS): Promise<GetManyResult<Value>[]> {
+    return getMany(this.shared, this.name, keys, options);
+  }
+
+  exists(key: string, options: GetOptions = NO_OPTIONS): Promise<boolean> {
+    return promised((resolve, reject) => {
+      checkOptions("exists", options);
+      const query = this.queryOf("r", options) + readOptions(options);
+      // This condition leaves the value out. HEAD would also leave out the reason of a failure.
+      this.start("GET", key, query, IF_ABSENT, undefined, options, reject, (answer) => {
+        this.remember(key, options, contextOf(answer));
+        resolve(answer.status !== 404);
+      });
+    });
   }
 
   /** `parameters` may ask for a part of the value: see collection-parts.ts. */
@@ -331,6 +352,10 @@ export class ClientBucket implements Bucket {
     return eachKey(this.shared, this.name, options);
   }
 
+  entries<Value>(options: EntriesOptions = NO_OPTIONS): AsyncGenerator<Entry<Value>, void, undefined> {
+    return entriesOf(this.shared, this.name, options);
+  }
+
   index<Value = unknown>(name: string): Index<Value> {
     return new ClientIndex(this.shared, this.name, name);
   }
@@ -469,7 +494,7 @@ export class ClientBucket implements Bucket {
         return { method, path: `${target}${repeated}timeout=${timeoutMs}ms`, headers, body };
       },
       take(answer, from) {
-        if (!isResult(answer)) return false;
+        if (!isResult(answer)) return writeRefusalOfOldNode(answer, from.url) ?? false;
         onAnswer(answer, from.url);
         return true;
       },
@@ -498,65 +523,6 @@ function coveringWrite(bucket: string, key: string, options: PutOptions): Covers
   return coveringKeys(isCreation(given) ? [] : [{ bucket, key, sort: given.sort }]);
 }
 
-/** The options of a write that needs this version, in whatever bucket. */
-function conditionOf(version: string | undefined): PutOptions {
-  return { version, ifAbsent: version === undefined };
-}
-
-/** The default `clockSkewMsMax` of the nodes. Those before release 0.2.0 do not say what theirs is. */
-const CLOCK_SKEW_MS_MAX = 10_000;
-
-/**
- * The ttl for the key of a lock, if that of its bucket could delete it while it is held. Other locks get none, because
- * nodes of earlier releases would refuse it.
- */
-function ttlOfLockKey(leaseMs: number, bucketTtlMs: number | undefined): number | undefined {
-  const neededMs = Math.ceil(leaseMs) + CLOCK_SKEW_MS_MAX;
-  return (bucketTtlMs ?? neededMs) < neededMs ? neededMs : undefined;
-}
-
-/** For how long a version has certainly been there. The clock is asked anew: one that was read earlier may have been set. */
-async function ageMsOf(shared: ClientParts, version: string, signal: Abort): Promise<number> {
-  const cluster = await learnNow(shared, { signal }).catch(() => undefined);
-  const writtenUs = timeUsOf(version);
-  if (!writtenUs || typeof cluster?.clockMs !== "number" || cluster.refusing) return 0;
-  return Math.max(0, cluster.clockMs - (cluster.clockSkewMsMax ?? CLOCK_SKEW_MS_MAX) - writtenUs / 1000);
-}
-
-/** The options of a conditional write, with an idempotency key: so it can be repeated. */
-function withIdempotencyKey<Options extends CreateOptions>(options: Options): Options {
-  return { ...options, idempotencyKey: options?.idempotencyKey ?? true };
-}
-
-/** The levels that may be less than a majority of all replicas. */
-const MAY_BE_STALE = /^(ONE|TWO|THREE|LOCAL_ONE|LOCAL_QUORUM|[1-9]\d*)$/i;
-
-/**
- * The options of the read that belongs to such a write. It is linearizable, because no condition tests it if the caller
- * decides not to write.
- */
-function readingOf(options: UpdateOptions, defaults: Levels): GetOptions {
-  const { timeoutMs, signal, sort, hedge, readRepair, mend } = options as GetOptions;
-  const level = levelOf("r", options, defaults) ?? "QUORUM";
-  return { r: MAY_BE_STALE.test(String(level)) ? "QUORUM" : level, timeoutMs, signal, sort, hedge, readRepair, mend };
-}
-
-/**
- * The result of a conditional write; undefined if the condition did not hold, so that nothing was written.
- *
- * An earlier attempt may still be on its way. No version comes back, so it cannot be made any more if it needs one. But a
- * key may be deleted, and then created by that attempt.
- */
-async function ifMet<Result>(written: Promise<Result>, needsVersion: boolean): Promise<Result | undefined> {
-  try {
-    return await written;
-  } catch (error) {
-    const isUnmet = error instanceof MurmurError && error.code === "precondition-failed";
-    if (isUnmet && (needsVersion || !error.mayHaveApplied)) return undefined;
-    throw error;
-  }
-}
-
 /** A rejected promise if an option is refused: these calls are not async functions, and must not throw. */
 function refusalOf(call: "put" | "add" | "addMany", options: object): Promise<never> | undefined {
   try {
@@ -578,7 +544,7 @@ function checkedEdit<Edit extends object>(call: "editSet" | "editMap", edit: Edi
 
 /** Whether the answer is a result: a value, several, none, or a successful write. */
 function isResult({ status, headers }: HttpAnswer): boolean {
-  const isKnown = status === 200 || status === 204 || status === 300 || status === 404;
+  const isKnown = status === 200 || status === 204 || status === 300 || status === 304 || status === 404;
   return isKnown && headers["murmur-context"] !== undefined;
 }
 

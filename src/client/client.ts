@@ -25,13 +25,14 @@ import {
 } from "./arguments.js";
 import { runBatch } from "./batch.js";
 import { checkedBatch } from "./batch-checks.js";
-import type { BatchOptions, BatchResult } from "./batch-types.js";
+import type { BatchOptions, BatchResult, SingleBatchResult } from "./batch-types.js";
 import { ClientBucket } from "./bucket.js";
 import { learnNow } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
 import { Watches } from "./feed/shared-reader.js";
+import { shown } from "./json.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
 import { Locks } from "./locks.js";
 import { publish } from "./messaging/publish.js";
@@ -46,9 +47,18 @@ import type {
 import { NodeLimits } from "./node-limits.js";
 import { KnownNodes } from "./nodes.js";
 import { checkOptions } from "./option-checks.js";
-import type { Bucket, BucketOptions, CallOptions, ClientStats, MurmurClientOptions } from "./options.js";
+import type {
+  Bucket,
+  BucketOptions,
+  CallOptions,
+  ClientStats,
+  MurmurClientOptions,
+  SchemaOptions,
+  Single,
+} from "./options.js";
 import { RingLearner } from "./ring-learner.js";
 import type { BucketDescription } from "./ring-view.js";
+import { SchemaBucket } from "./schema.js";
 import type { Admission, ClientParts, Closable } from "./shared.js";
 import { transact } from "./transactions/requests.js";
 import { runTransaction } from "./transactions/transaction.js";
@@ -71,6 +81,7 @@ export type {
   BatchReadResult,
   BatchResult,
   BatchWriteResult,
+  SingleBatchResult,
 } from "./batch-types.js";
 export type { EditOptions, HasResult } from "./collection-types.js";
 export {
@@ -96,7 +107,7 @@ export type {
   WatchedChange,
   WatchOptions,
 } from "./feed/types.js";
-export type { FieldValue, FindOptions, Found, FoundPage, Index } from "./index-types.js";
+export type { FieldValue, FindOptions, Found, FoundPage, Index, SingleFoundPage } from "./index-types.js";
 export type { ClientLimits } from "./limits.js";
 export type {
   MessageListener,
@@ -126,8 +137,15 @@ export type {
   DeleteCellsOptions,
   DeletedCells,
   DeleteOptions,
+  EntriesOptions,
+  Entry,
+  ForEachKey,
+  GetManyOptions,
+  GetManyResult,
   GetOptions,
   GetResult,
+  KeyList,
+  KeyOrCell,
   KeyPage,
   KeysOptions,
   Leader,
@@ -137,16 +155,24 @@ export type {
   MapEdit,
   MapFields,
   MurmurClientOptions,
+  Narrowed,
+  OneValue,
   PutOptions,
   RangeOptions,
   ReadResult,
   Replica,
+  Schema,
+  SchemaIssue,
+  SchemaOptions,
   SetEdit,
+  SingleCellPage,
+  SingleResult,
   UpdateOptions,
   WriteResult,
 } from "./options.js";
 export type { BucketDescription } from "./ring-view.js";
 export type {
+  NarrowedRead,
   TransactItems,
   Transaction,
   TransactionCheck,
@@ -160,6 +186,13 @@ export type {
   TransactOptions,
   TransactResult,
 } from "./transactions/types.js";
+
+// Programs whose `lib` lacks `esnext.disposable` need this to compile the class below. Elsewhere it adds nothing.
+declare global {
+  interface SymbolConstructor {
+    readonly asyncDispose: unique symbol;
+  }
+}
 
 /** A call also checks whether to refresh the ring or to probe a node, but at most once in this time. */
 const CHECK_INTERVAL_MS = 20;
@@ -219,11 +252,18 @@ export class MurmurClient {
    * Returns the bucket of this name, and sends no request. Throws a BadRequestError for a name that is not valid.
    *
    *     const users = db.bucket('users')
+   *     const orders = db.bucket<Order>('orders')
+   *     const products = db.bucket('products', { schema: z.object({ price: z.number() }) })
    */
-  bucket(name: string, options: BucketOptions = {}): Bucket {
+  bucket<Value, Input = Value>(name: string, options: SchemaOptions<Value, Input>): Bucket<Value, Input>;
+  bucket<Value = unknown, Input = Value>(name: string, options?: BucketOptions): Bucket<Value, Input>;
+  bucket(name: string, options: Partial<SchemaOptions> = {}): Bucket {
+    if ("~standard" in Object(options))
+      throw badRequest("bucket takes a schema as an option: db.bucket(name, { schema })");
     checkOptions("bucket", options);
     const coalesceMs = checkedWindow(options.coalesceMs ?? this.coalesceMs);
     const levels = levelsOf(options, this.shared.levels);
+    if (options.schema !== undefined) return new SchemaBucket({ ...this.shared, levels }, name, options.schema);
     const id = `${name} ${coalesceMs} ${levels.read} ${levels.write}`;
     const known = this.buckets.get(id);
     if (known !== undefined) return known;
@@ -252,7 +292,19 @@ export class MurmurClient {
    *       writes: [{ bucket: 'users', key: 'eve', value: { name: 'Eve' } }],
    *     })
    */
-  async batch<Value = unknown>(
+  batch<Value = unknown>(
+    items: Single<BatchOptions>,
+    options?: Omit<BatchOptions, "reads" | "writes">,
+  ): Promise<SingleBatchResult<Value>>;
+  batch<Value = unknown>(
+    items: BatchOptions,
+    options: Single<Omit<BatchOptions, "reads" | "writes">>,
+  ): Promise<SingleBatchResult<Value>>;
+  batch<Value = unknown>(
+    items: BatchOptions,
+    options?: Omit<BatchOptions, "reads" | "writes">,
+  ): Promise<BatchResult<Value>>;
+  async batch<Value>(
     items: BatchOptions,
     options?: Omit<BatchOptions, "reads" | "writes">,
   ): Promise<BatchResult<Value>> {
@@ -317,6 +369,8 @@ export class MurmurClient {
    *
    * The signals of this client's locks fire at once. Each lock is released when the task of `lead` has ended, or at its
    * `release`. This call waits for that for a second at most; a lock whose task goes on ends by its ttl.
+   *
+   * After `await using db = new MurmurClient(…)`, the end of the block closes the client.
    */
   async close(): Promise<void> {
     this.isClosed = true;
@@ -325,6 +379,10 @@ export class MurmurClient {
     const givenBack = this.isDisconnected ? undefined : this.shared.locks.close();
     if (givenBack !== undefined) await givenBack;
     this.disconnect();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 
   private disconnect(): void {
@@ -416,5 +474,5 @@ function checkedCa(ca: string | Uint8Array | undefined, urls: readonly string[])
 function originOf(node: string): string {
   const url = URL.canParse(node) ? new URL(node) : undefined;
   if ((url?.protocol === "http:" || url?.protocol === "https:") && url.hostname !== "") return url.origin;
-  throw badRequest(`a node is an address such as http://127.0.0.1:8101, not ${JSON.stringify(node)}`);
+  throw badRequest(`a node is an address such as http://127.0.0.1:8101, not ${shown(node)}`);
 }

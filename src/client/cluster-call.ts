@@ -4,7 +4,7 @@
 import { asBuffer, utf8 } from "../util/bytes.js";
 import { checkedTimeout } from "./arguments.js";
 import type { Endpoint } from "./connection/endpoint.js";
-import type { HttpRequest } from "./connection/messages.js";
+import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
 import { MurmurError, promised } from "./errors.js";
 import { begin, type Call, type CallBounds } from "./operation.js";
 import { type AttemptFailure, isTransient } from "./retry.js";
@@ -74,6 +74,22 @@ function refusalOfOldNode(body: Uint8Array, { url: node }: Endpoint): AttemptFai
   const parameter = /^unknown parameter ("\w+")/.exec(String(said))?.[1];
   if (parameter === undefined) return undefined;
   const detail = `${node} does not know the parameter ${parameter}: it needs release 0.3.0 or later`;
+  return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
+}
+
+/** How nodes before release 0.4.0 refuse what a write can ask for since. */
+const NEW_IN_WRITES = [
+  { feature: "ttl: 'keep'", refusal: /ttl takes a duration .* not "keep"/ },
+  { feature: "ifExists", refusal: /unknown field "ifExists"/ },
+];
+
+/** The same for a write: the node has done nothing, and another one may be upgraded already. */
+export function writeRefusalOfOldNode({ status, body }: HttpAnswer, node: string): AttemptFailure | undefined {
+  if (status !== 400) return undefined;
+  const { detail: said } = (parsedAnswer(body) ?? {}) as { detail?: unknown };
+  const unknown = NEW_IN_WRITES.find(({ refusal }) => refusal.test(String(said)));
+  if (unknown === undefined) return undefined;
+  const detail = `${node} does not know ${unknown.feature}: it needs release 0.4.0 or later`;
   return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
 }
 

@@ -1,7 +1,7 @@
 /**
  * The public types of secondary indexes. Like those of options.ts, they use no library's types.
  */
-import type { CallOptions, GetResult } from "./options.js";
+import type { CallOptions, GetResult, OneValue, Single } from "./options.js";
 
 /** A secondary index of a bucket. `Value` is the type of the bucket's values. */
 export interface Index<Value = unknown> {
@@ -12,13 +12,17 @@ export interface Index<Value = unknown> {
    *
    *     const { items, next } = await byCustomer.find({ equal: ['ada'], from: '2026-12', limit: 20 })
    */
-  find(options?: FindOptions): Promise<FoundPage<Value>>;
+  find<Read extends Value = Value>(options: Single<FindOptions>): Promise<SingleFoundPage<Read>>;
+  find<Read extends Value = Value>(options?: FindOptions): Promise<FoundPage<Read>>;
   /**
    * Finds all keys whose values match, page after page. `limit` and `timeoutMs` are for each page.
    *
    *     for await (const { key, value } of byCustomer.each({ equal: ['ada'] })) console.log(key, value)
    */
-  each(options?: FindOptions): AsyncGenerator<Found<Value>, void, undefined>;
+  each<Read extends Value = Value>(
+    options: Single<FindOptions>,
+  ): AsyncGenerator<Found<Read> & OneValue<Read>, void, undefined>;
+  each<Read extends Value = Value>(options?: FindOptions): AsyncGenerator<Found<Read>, void, undefined>;
 }
 
 /** What a field of an index can be compared with. Values of different types are never equal. */
@@ -62,4 +66,10 @@ export interface FoundPage<Value = unknown> {
   readonly items: readonly Found<Value>[];
   /** Give this as `after` to get the next page. Undefined after the last page. */
   readonly next: string | undefined;
+}
+
+/** The result of `find` with `single: true`. */
+export interface SingleFoundPage<Value = unknown> extends FoundPage<Value> {
+  /** The keys that match, each with one value. */
+  readonly items: readonly (Found<Value> & OneValue<Value>)[];
 }

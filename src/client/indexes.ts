@@ -7,12 +7,12 @@ import { askAny } from "./cluster-call.js";
 import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { type NodePage, pagesToFill } from "./filled-page.js";
 import type { FindOptions, Found, FoundPage, Index } from "./index-types.js";
-import { kindOf } from "./json.js";
+import { kindOf, shown } from "./json.js";
 import { badAnswer, checkLimit, checkTexts, isSmallLimit, queryOf, untilAborted } from "./listing.js";
 import { checkOptions } from "./option-checks.js";
 import type { Abort } from "./options.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, contentsOf } from "./values.js";
+import { type Base64Value, contentsOf, expiryOf } from "./values.js";
 
 /** An item in the answer of a node. With several values, `siblings` has them all. */
 type ItemAnswer = Base64Value &
@@ -29,7 +29,7 @@ export class ClientIndex<Value> implements Index<Value> {
     readonly name: string,
   ) {
     if (typeof name !== "string" || !/^[\w-]{1,64}$/.test(name)) {
-      throw badRequest(`index takes the name of an index, such as byEmail, not ${JSON.stringify(name)}`);
+      throw badRequest(`index takes the name of an index, such as byEmail, not ${shown(name)}`);
     }
   }
 
@@ -130,6 +130,7 @@ function foundOf<Value>(item: ItemAnswer): Found<Value> {
     siblings,
     contentType,
     context,
+    ...expiryOf(item),
     ...(key64 !== undefined && { key64 }),
     ...(sort !== undefined && { sort }),
     // Only the values of agreed buckets have a fencing token. Their context names one version.

@@ -93,10 +93,27 @@ function lossInArray(array: readonly unknown[], above?: object[]): string | unde
 function lossInFields(object: object, above?: object[]): string | undefined {
   for (const name of Object.keys(object)) {
     const loss = lossIn((object as Readonly<Record<string, unknown>>)[name], above);
-    if (loss !== undefined)
-      return (/^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`) + loss;
+    if (loss !== undefined) return stepTo(name) + loss;
   }
   return undefined;
+}
+
+/** A field or an index as a part of a place: `.price`, `["list price"]` or `[0]`. */
+export function stepTo(name: unknown): string {
+  return typeof name === "string" && /^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(name) ? `.${name}` : `[${shown(name)}]`;
+}
+
+const SHOWN_CHARACTERS_MAX = 200;
+
+/** A wrong argument for the message of an error. It may be anything, such as a bucket in place of its name. */
+export function shown(value: unknown): string {
+  try {
+    const json = String(JSON.stringify(value));
+    if (typeof value === "string" || json.length <= SHOWN_CHARACTERS_MAX) return json;
+  } catch {
+    // JSON has no circular references and no BigInts.
+  }
+  return `this ${kindOf(Object(value))}`;
 }
 
 /** A Date that is not valid would become null. */

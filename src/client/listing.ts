@@ -23,7 +23,7 @@ import type {
   RangeOptions,
 } from "./options.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, contentsOf, plainOf } from "./values.js";
+import { type Base64Value, contentsOf, expiryOf, plainOf } from "./values.js";
 import { pause } from "./waiting.js";
 
 export async function listKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<KeyPage> {
@@ -63,25 +63,34 @@ export function eachKey(
   });
 }
 
-/** Requests the next page when the caller has read the last one to its end. */
 async function* allKeys(
   shared: ClientParts,
   bucket: string,
   options: KeysOptions,
 ): AsyncGenerator<string, void, undefined> {
+  for await (const keys of pagesOfKeys("eachKey", shared, bucket, options)) yield* untilAborted(keys, options.signal);
+}
+
+/** Requests the next page when the caller has read the last one to its end. */
+export async function* pagesOfKeys(
+  call: string,
+  shared: ClientParts,
+  bucket: string,
+  options: KeysOptions,
+): AsyncGenerator<readonly string[], void, undefined> {
   let after: string | undefined;
   do {
     const { page } = await askForKeys(shared, bucket, after === undefined ? options : withPosition(options, { after }));
-    if (page.keys64 !== undefined && page.keys64.length > 0) warnOfBinaryKeys(bucket);
-    yield* untilAborted(page.keys, options.signal);
+    if (page.keys64 !== undefined && page.keys64.length > 0) warnOfBinaryKeys(call, bucket);
+    yield page.keys;
     after = page.next;
   } while (after !== undefined);
 }
 
 /** No string can stand for a key that is not text: a caller who reads or deletes that string would reach another key. */
-function warnOfBinaryKeys(bucket: string): void {
+function warnOfBinaryKeys(call: string, bucket: string): void {
   warnOnce(
-    `eachKey: leaves out the keys of the bucket ${bucket} that are not text, or are in Redis' databases 1 to 15; `,
+    `${call}: leaves out the keys of the bucket ${bucket} that are not text, or are in Redis' databases 1 to 15; `,
     () => "to get them too, call keys(), whose pages have them in keys64, or run `murmur keys --json`",
   );
 }
@@ -177,7 +186,7 @@ export function eachCell<Value>(
 }
 
 /** Requests the next page when the caller has read the last one to its end. */
-async function* allCells<Value>(
+export async function* allCells<Value>(
   shared: ClientParts,
   bucket: string,
   key: string,
@@ -370,5 +379,5 @@ export function badAnswer(expected: string, node: string, mayHaveApplied: boolea
 
 function cellOf<Value>(cell: CellAnswer): Cell<Value> {
   const { value, values, siblings, contentType } = contentsOf<Value>(cell);
-  return { sort: cell.sort, value, values, siblings, contentType, context: cell.context };
+  return { sort: cell.sort, value, values, siblings, contentType, context: cell.context, ...expiryOf(cell) };
 }

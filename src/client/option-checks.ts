@@ -24,6 +24,8 @@ import type {
   CreateOptions,
   DeleteCellsOptions,
   DeleteOptions,
+  EntriesOptions,
+  GetManyOptions,
   GetOptions,
   KeysOptions,
   LevelOptions,
@@ -31,6 +33,7 @@ import type {
   MurmurClientOptions,
   PutOptions,
   RangeOptions,
+  SchemaOptions,
   UpdateOptions,
 } from "./options.js";
 
@@ -45,6 +48,7 @@ const EDIT: Names<EditOptions> = { ...CHANGE, return: true };
 const DELETE: Names<DeleteOptions> = { ...CHANGE, stamp: true, version: true, ifVersion: true, fence: true };
 const READING = { hedge: true, readRepair: true, mend: true, merge: true, single: true } as const;
 const GET: Names<GetOptions> = { ...CELL, ...READING };
+const GET_MANY: Names<GetManyOptions> = { ...CALL, ...READING };
 const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, ttl: true, fence: true };
 const CREATE: Names<CreateOptions> = { ...UPDATE, idempotencyKey: true };
 const COMPARE: Names<CompareOptions & Pick<DeleteOptions, "ifVersion">> = { ...CREATE, version: true, ifVersion: true };
@@ -54,6 +58,7 @@ const CELLS: Names<CellSelection> = { from: true, to: true, prefix: true, ...CAL
 const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, limit: true };
 const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true };
 const KEYS: Names<KeysOptions> = { ...CALL, limit: true, after: true, prefix: true };
+const ENTRIES: Names<EntriesOptions> = { ...KEYS, single: true };
 const FIND: Names<FindOptions> = { equal: true, ...RANGE, after: true, hedge: true };
 const ADD_MANY: Names<AddManyOptions> = { ...CALL, idempotencyKey: true };
 const FOLLOW: Names<FollowOptions> = { timeoutMs: true, signal: true, merge: true, onError: true };
@@ -70,6 +75,7 @@ const CHANGES: Names<ChangesOptions> = {
 const PUBLISH: Names<PublishOptions> = { timeoutMs: true, signal: true };
 const SUBSCRIBE: Names<SubscribeOptions> = { pattern: true, onGap: true, onError: true, timeoutMs: true };
 const BUCKET: Names<BucketOptions> = { ...LEVELS, coalesceMs: true };
+const BUCKET_WITH_SCHEMA: Names<SchemaOptions> = { ...BUCKET, schema: true };
 const CLIENT: Names<MurmurClientOptions> = {
   ...BUCKET,
   nodes: true,
@@ -103,6 +109,8 @@ const WRITE_ITEM: Names<BatchPut & BatchDelete & BatchChange> = {
 
 const TAKEN = {
   get: GET,
+  getMany: GET_MANY,
+  exists: GET,
   put: PUT,
   delete: DELETE,
   create: CREATE,
@@ -114,6 +122,7 @@ const TAKEN = {
   editSet: EDIT,
   editMap: EDIT,
   keys: KEYS,
+  entries: ENTRIES,
   find: FIND,
   range: RANGE,
   countCells: CELLS,
@@ -127,7 +136,7 @@ const TAKEN = {
   "a write of a batch": WRITE_ITEM,
   publish: PUBLISH,
   subscribe: SUBSCRIBE,
-  bucket: BUCKET,
+  bucket: BUCKET_WITH_SCHEMA,
   MurmurClient: CLIENT,
 };
 
@@ -170,6 +179,8 @@ const OF_DEFAULTS: Concerns = [
 
 export const CONCERNS = {
   get: [...OF_READS, "cell"],
+  getMany: [...OF_READS, "cell"],
+  exists: [...OF_READS, "cell"],
   put: OF_PUTS,
   delete: OF_REMOVALS,
   create: OF_CONDITIONAL_PUTS.filter((meaning) => meaning !== "absence"),
@@ -181,6 +192,7 @@ export const CONCERNS = {
   editSet: OF_EDITS,
   editMap: OF_EDITS,
   keys: [...OF_PAGES, "ascending"],
+  entries: [...OF_PAGES, "ascending", "cell", "siblings"],
   find: ["any"],
   range: [...OF_PAGES, "cell"],
   countCells: [...OF_READS, ...OF_SELECTIONS, "cell"],
@@ -312,6 +324,7 @@ function remedyOf(call: Call, name: string, meaning: Meaning | undefined): strin
   const option = ours.find((each) => taken.has(each));
   if (option !== undefined) return `did you mean ${option}?${NOTES[option] ?? ""}`;
   if ((call === "changes" || call === "watch") && ours[0] === "consistency") return "a feed always reads at QUORUM";
+  if (call === "getMany" && meaning === "cell") return "name each cell in the list, as { key, sort }";
   if (call === "batch") return `give ${ours[0]} to each item that needs it`;
   if (call.endsWith("of a batch") && ours[0] === "consistency") return "the whole batch has one consistency";
   if (call === "a read of a batch" && meaning === "siblings") return "give it to the whole batch";

@@ -4,10 +4,8 @@
  * They use no types of any library, so that the package type-checks wherever it is installed.
  */
 
-import type { EditOptions, HasResult, MapEdit, MapFields, SetEdit, WithValue } from "./collection-types.js";
+import type { MapFields } from "./collection-types.js";
 import type { MurmurError, Sibling } from "./errors.js";
-import type { Change, ChangesOptions, WatchedChange, WatchOptions } from "./feed/types.js";
-import type { Index } from "./index-types.js";
 import type { ClientLimits } from "./limits.js";
 
 /**
@@ -76,196 +74,33 @@ export interface BucketOptions extends LevelOptions {
   readonly coalesceMs?: number | undefined;
 }
 
-/**
- * The keys of one bucket and their values. Every promise rejects with a MurmurError, or with the reason of the signal.
- */
-export interface Bucket {
-  /** The name of the bucket. */
-  readonly name: string;
-  /**
-   * Reads a key. If the key does not exist, `found` is false; that is no error.
-   *
-   *     const { found, value } = await users.get('ada')
-   */
-  get<Value = unknown>(key: string, options?: GetOptions): Promise<GetResult<Value>>;
-  /**
-   * Writes a key. A string is stored as text, a Uint8Array as bytes, anything else as JSON.
-   *
-   *     await users.put('ada', { name: 'Ada' }, { consistency: 'QUORUM' })
-   */
-  put(key: string, value: unknown, options?: PutOptions): Promise<WriteResult>;
-  /**
-   * Deletes a key. With a `context`, it deletes only what that context has seen, and later writes stay.
-   *
-   *     await users.delete('ada')
-   */
-  delete(key: string, options?: DeleteOptions): Promise<WriteResult>;
-  /**
-   * Writes a key only if it has no value. Returns false if it had one. It needs a bucket with `writes: agreed`.
-   *
-   *     if (await jobs.create('daily', { state: 'new' })) console.log('this client was the first')
-   */
-  create(key: string, value: unknown, options?: CreateOptions): Promise<boolean>;
-  /**
-   * Writes a key only if it still has the version that the caller has read. If not, the result has the current value and
-   * version. It needs a bucket with `writes: agreed`.
-   *
-   *     const { value, version } = await jobs.get('daily')
-   *     const { ok } = await jobs.compareAndSet('daily', next(value), { version })
-   */
-  compareAndSet<Value = unknown>(key: string, value: Value, options: CompareOptions): Promise<CompareResult<Value>>;
-  /**
-   * Reads a key, changes its value, and writes it if nobody else has changed it. Otherwise it begins again, so `change` may
-   * be called several times. `change` gets undefined if there is no value. If it returns undefined, nothing is written.
-   *
-   *     await visits.update<number>('ada', (count = 0) => count + 1)
-   *
-   * The read is linearizable, whatever level reads have by default. `change` must not write the key itself.
-   * Returns what `change` has returned. It needs a bucket with `writes: agreed`.
-   */
-  update<Value = unknown>(
-    key: string,
-    change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
-    options?: UpdateOptions,
-  ): Promise<Value | undefined>;
-  /**
-   * Waits for a lock and takes it. The lock lasts for its `ttl`, unless it is renewed. It needs a bucket with
-   * `writes: agreed`.
-   *
-   *     const lock = await locks.lock('daily', { ttl: '10s' })
-   *     await results.put('daily', result, { fence: lock.token })
-   *     await lock.release()
-   *
-   * A process may be stopped for longer than the `ttl`, and go on without knowing. So give the `token` to all that the lock
-   * protects, for example as `fence` of a write.
-   */
-  lock(key: string, options: LockOptions): Promise<Lock>;
-  /**
-   * Waits for a lock, runs `task`, and renews the lock until the task has ended. Returns what the task returns.
-   * It needs a bucket with `writes: agreed`.
-   *
-   *     await locks.lead('scheduler', { ttl: '10s' }, async ({ token, signal }) => {
-   *       while (!signal.aborted) await scheduleNext(token)
-   *     })
-   */
-  lead<Result>(name: string, options: LockOptions, task: (leader: Leader) => Result | Promise<Result>): Promise<Result>;
-  /**
-   * Adds to a counter; `by` may be negative.
-   *
-   *     const { value } = await visits.add('home', 1)
-   *
-   * After an error with `mayHaveApplied`, the increment may have counted or not. With an `idempotencyKey`, the client
-   * repeats it in this case, and it counts once.
-   */
-  add(key: string, by: number, options?: ChangeOptions): Promise<ChangeResult<number>>;
-  /**
-   * Adds to many counters in one call, which is much cheaper than one `add` for each. A key may come several times.
-   *
-   *     const results = await visits.addMany([['home', 1], ['about', 5], ['home', 1]])
-   *
-   * Each increment has its own result, in the order given. The promise rejects when an increment is not valid; then
-   * nothing was sent.
-   */
-  addMany(increments: Iterable<readonly [key: string, by: number]>, options?: AddManyOptions): Promise<AddResult[]>;
-  /**
-   * Adds one or more elements to a set. When another client removes the same element concurrently, the element stays.
-   *
-   *     await tags.addTo('ada', ['new', 'red'])
-   */
-  addTo(key: string, elements: string | readonly string[], options?: WithValue): Promise<ChangeResult<string[]>>;
-  addTo(key: string, elements: string | readonly string[], options: EditOptions): Promise<WriteResult>;
-  /** Removes one or more elements from a set. */
-  removeFrom(key: string, elements: string | readonly string[], options?: WithValue): Promise<ChangeResult<string[]>>;
-  removeFrom(key: string, elements: string | readonly string[], options: EditOptions): Promise<WriteResult>;
-  /** Adds elements to a set and removes others, in one change. */
-  editSet(key: string, edit: SetEdit, options?: WithValue): Promise<ChangeResult<string[]>>;
-  editSet(key: string, edit: SetEdit, options: EditOptions): Promise<WriteResult>;
-  /**
-   * Changes several fields of a map, all or none.
-   *
-   *     await profiles.editMap('ada', { set: { name: 'Ada' }, counters: { logins: 1 }, remove: ['draft'] })
-   */
-  editMap(key: string, edit: MapEdit, options?: WithValue): Promise<ChangeResult<MapFields>>;
-  editMap(key: string, edit: MapEdit, options: EditOptions): Promise<WriteResult>;
-  /** Reads a counter. A key that does not exist counts as 0. */
-  count(key: string, options?: GetOptions): Promise<ReadResult<number>>;
-  /** Reads the elements of a set, in the order of their UTF-8 bytes. */
-  elements(key: string, options?: GetOptions): Promise<ReadResult<string[]>>;
-  /** Reads the fields of a map. */
-  fields(key: string, options?: GetOptions): Promise<ReadResult<MapFields>>;
-  /**
-   * Tells whether a set has an element, or each of several, without fetching the set.
-   *
-   *     if (await tags.has('ada', 'red')) …
-   */
-  has<Elements extends string | readonly string[]>(
-    key: string,
-    elements: Elements,
-    options?: GetOptions,
-  ): Promise<HasResult<Elements>>;
-  /** Counts the elements of a set, or the fields of a map, without fetching them. A key that does not exist has 0. */
-  size(key: string, options?: GetOptions): Promise<number>;
-  /** Reads one field of a map, without fetching the others. The result is undefined if there is no such field. */
-  field<Value = unknown>(key: string, name: string, options?: GetOptions): Promise<Value | undefined>;
-  /** Lists one page of the keys, in the order of their hashes. Keys that are not text are in `keys64` of the page. */
-  keys(options?: KeysOptions): Promise<KeyPage>;
-  /**
-   * Lists all keys, page after page. A key that is written or deleted during the loop may be listed or not.
-   *
-   *     for await (const key of users.eachKey()) console.log(key)
-   *
-   * Redis' clients can write keys that are not text. This call leaves those out, and emits a warning of the process when
-   * it meets one. `keys` returns them in `keys64`.
-   */
-  eachKey(options?: KeysOptions): AsyncGenerator<string, void, undefined>;
-  /**
-   * A secondary index of this bucket, by which keys are found from the fields of their values. This call sends nothing.
-   *
-   *     const { items } = await users.index('byEmail').find({ equal: ['ada@example.org'] })
-   */
-  index<Value = unknown>(name: string): Index<Value>;
-  /**
-   * Reads one page of the cells of a key, in a bucket of type `row`.
-   *
-   *     const { cells, next } = await timelines.range('ada', { reverse: true, limit: 20 })
-   */
-  range<Value = unknown>(key: string, options?: RangeOptions): Promise<CellPage<Value>>;
-  /** Reads all cells from `from` up to `to`, page after page. A cell that exists during the whole loop comes once. */
-  eachCell<Value = unknown>(key: string, options?: RangeOptions): AsyncGenerator<Cell<Value>, void, undefined>;
-  /** Counts the cells of a key, or those that `from`, `to` and `prefix` select. The nodes read all these cells to count them. */
-  countCells(key: string, options?: CellSelection): Promise<number>;
-  /**
-   * Deletes one page of the cells of a key: at most `limit` (100). Call it again with the answered `next` as `from`, until
-   * `next` is undefined, or call `deleteAllCells`.
-   */
-  deleteCells(key: string, options?: DeleteCellsOptions): Promise<DeletedCells>;
-  /**
-   * Deletes all cells of a key, or those that `from`, `to` and `prefix` select, page after page. Cells that are written
-   * meanwhile may stay. `timeoutMs` is for each page. After an error, the same call deletes the rest.
-   *
-   *     const { deleted } = await timelines.deleteAllCells('ada', { to: '2026' })
-   */
-  deleteAllCells(key: string, options?: CellSelection): Promise<Pick<DeletedCells, "deleted">>;
-  /**
-   * Clears all cells of a key, or those that `from`, `to` and `prefix` select, in one write that leaves no tombstones. A put
-   * that begins afterwards stays, and a concurrent one may be cleared. The cells must be registers, and not agreed ones.
-   *
-   *     await jobs.clearCells('mail', { to: firstOpenJob })
-   */
-  clearCells(key: string, options?: CellSelection): Promise<void>;
-  /**
-   * Reads the feed of a bucket with `feed: true`. After each acknowledged write, its key comes in that state or a later one.
-   * The loop waits for further changes, also through outages, until it is left or aborted.
-   *
-   *     for await (const change of orders.changes({ after: saved ?? 'start' })) await apply(change, change.cursor)
-   */
-  changes<Value = unknown>(options?: ChangesOptions): AsyncGenerator<Change<Value>, void, undefined>;
-  /**
-   * Yields the present state of a key, and then its later states. A slow loop skips states. It needs a bucket with a feed.
-   *
-   *     for await (const { value } of orders.watch('17')) show(value)
-   */
-  watch<Value = unknown>(key: string, options?: WatchOptions): AsyncGenerator<WatchedChange<Value>, void, undefined>;
+/** The options of a bucket that validates the values which are written through it. */
+export interface SchemaOptions<Value = unknown, Input = Value> extends BucketOptions {
+  /** A Standard Schema, as of zod or valibot. A write stores its output, or is refused. Reads are not validated. */
+  readonly schema: Schema<Value, Input>;
+}
+
+/** The part of a Standard Schema (standardschema.dev) that the client uses. */
+export type Schema<Value = unknown, Input = Value> = {
+  readonly "~standard": {
+    readonly version: 1;
+    readonly vendor: string;
+    readonly validate: (value: unknown) => SchemaResult<Value> | Promise<SchemaResult<Value>>;
+    readonly types?: { readonly input: Input; readonly output: Value } | undefined;
+  };
+};
+
+/** What a schema says of a value. */
+export type SchemaResult<Value> =
+  | { readonly value: Value; readonly issues?: undefined }
+  | { readonly issues: readonly SchemaIssue[] };
+
+/** One reason for which a schema refuses a value. */
+export interface SchemaIssue {
+  /** What is wrong, in the words of the schema. */
+  readonly message: string;
+  /** The names and indexes that lead to the wrong field. */
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
 /** The part of an AbortSignal that the client uses. */
@@ -307,6 +142,21 @@ export interface GetOptions extends CellOptions {
   readonly single?: boolean | undefined;
 }
 
+/** Options of `getMany`. */
+export type GetManyOptions = Omit<GetOptions, "sort">;
+
+/** Options with `single: true`, under which no result has siblings. */
+export type Single<Options> = Options & { readonly single: true };
+
+/** A key, or a cell of a key in a bucket of type `row`. */
+export type KeyOrCell = string | { readonly key: string; readonly sort?: string | undefined };
+
+/** The keys of `getMany`. The empty tuple makes TypeScript count the keys of a literal list. */
+export type KeyList = readonly KeyOrCell[] | readonly [];
+
+/** A list with one result for each key. */
+export type ForEachKey<Keys extends KeyList, Result> = { -readonly [At in keyof Keys]: Result };
+
 /** Options of `delete`. */
 export interface DeleteOptions extends CellOptions {
   /** The `context` of an earlier answer: this write replaces what that answer has seen. */
@@ -344,8 +194,8 @@ export interface DeleteOptions extends CellOptions {
 export interface UpdateOptions extends CellOptions {
   /** The content type to store, as for `put`. Without it, `update` keeps the content type that it has read. */
   readonly contentType?: string | undefined;
-  /** The new value expires after this time, as for `put`. It does not keep the expiry of the value that it replaces. */
-  readonly ttl?: string | number | undefined;
+  /** The new value expires after this time, as for `put`. With `keep`, it expires when the old one would have. */
+  readonly ttl?: "keep" | (string & {}) | number | undefined;
   /** The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. */
   readonly fence?: number | undefined;
 }
@@ -414,7 +264,7 @@ export type Leader = Pick<Lock, "token" | "signal">;
 export interface PutOptions extends DeleteOptions {
   /** The content type to store. A string and bytes are stored as they are, anything else as JSON. */
   readonly contentType?: string | undefined;
-  /** The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. */
+  /** The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. Beside a `version`, also `keep`. */
   readonly ttl?: string | number | undefined;
   /** Write only if the key has no value, or reject with `precondition-failed`. Needs a bucket with `writes: agreed`. */
   readonly ifAbsent?: boolean | undefined;
@@ -461,6 +311,7 @@ export interface BatchFailed {
 /** The result of one increment of `addMany`. `value` is the counter after all increments of its key. */
 export type AddResult = ({ readonly ok: true } & ChangeResult<number>) | BatchFailed;
 
+export type { Bucket } from "./bucket-types.js";
 export type { MapEdit, MapFields, SetEdit } from "./collection-types.js";
 
 /** The result of `count`, `elements` and `fields`. */
@@ -484,6 +335,9 @@ export interface KeysOptions extends CallOptions {
   /** List only keys that begin with this text. The nodes still go through all keys of the bucket. */
   readonly prefix?: string | undefined;
 }
+
+/** Options of `entries`. `limit` and `timeoutMs` are for each page. */
+export interface EntriesOptions extends KeysOptions, Pick<GetOptions, "single"> {}
 
 /** Selects cells of a key by their sort keys. Without any of the three, it selects all. */
 export interface CellSelection extends CallOptions {
@@ -539,8 +393,34 @@ export interface GetResult<Value = unknown> {
   readonly context: string;
   /** The version to give to `compareAndSet`, in buckets with `writes: agreed`. Undefined when the key does not exist. */
   readonly version?: string;
+  /** When the value expires, or the last of its siblings. Undefined if it does not, and from nodes before release 0.4.0. */
+  readonly expiresAt?: Date;
   /** The replicas that the node asked for this read, and how they answered. */
   readonly replicas: readonly Replica[];
+}
+
+/** A result that has exactly one value. */
+export interface OneValue<Value> {
+  /** The value, which is never undefined. */
+  readonly value: Value;
+}
+
+/** A result whose `value` is defined exactly if `found` is true. */
+export type Narrowed<Result, Value> = Result &
+  ({ readonly found: true; readonly value: Value } | { readonly found: false; readonly value: undefined });
+
+/** The result of `get` with `single: true`. */
+export type SingleResult<Value = unknown> = Narrowed<GetResult<Value>, Value>;
+
+/** What `getMany` has read of one key. */
+export interface GetManyResult<Value = unknown> extends Omit<GetResult<Value>, "replicas">, Plain {}
+
+/** A key with its value, as `entries` yields it. */
+export interface Entry<Value = unknown> extends Omit<GetManyResult<Value>, "found"> {
+  /** The key. */
+  readonly key: string;
+  /** The sort key of the cell, in a bucket of type `row`. */
+  readonly sort?: string;
 }
 
 /** One page of the keys of a bucket. The end of `timeoutMs` can leave it short or empty although more follow: see `next`. */
@@ -574,6 +454,12 @@ export interface CellPage<Value = unknown> {
   readonly cells: readonly Cell<Value>[];
   /** Give this as `from` to read the next page; with `reverse`, as `to`. Undefined after the last page. */
   readonly next: string | undefined;
+}
+
+/** The result of `range` with `single: true`. */
+export interface SingleCellPage<Value = unknown> extends CellPage<Value> {
+  /** The cells, each with one value. */
+  readonly cells: readonly (Cell<Value> & OneValue<Value>)[];
 }
 
 /** The result of `deleteCells`. */

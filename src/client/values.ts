@@ -7,7 +7,7 @@ import { asBuffer, utf8 } from "../util/bytes.js";
 import { BYTES_TYPE, essenceOf, JSON_TYPE, TEXT_TYPE } from "../util/json-value.js";
 import type { HttpAnswer } from "./connection/messages.js";
 import { badRequest, MurmurError, type Sibling } from "./errors.js";
-import { jsonOf, kindOf } from "./json.js";
+import { jsonOf, kindOf, shown } from "./json.js";
 import type { ChangeResult, GetResult, MapEdit, Plain, ReadResult, Replica, SetEdit } from "./options.js";
 
 interface Encoded {
@@ -29,7 +29,7 @@ export function encodeValue(value: unknown, contentType?: string, place = "value
 /** Encodes as `encodeValue` does, for a caller that uses the bytes at once: they may be those of `value`. */
 export function encodeInPlace(value: unknown, contentType: string | undefined, place: string): Encoded {
   if (contentType !== undefined && !/^[\x20-\x7e]+$/.test(contentType)) {
-    throw badRequest(`contentType takes printable ASCII, not ${JSON.stringify(contentType)}`);
+    throw badRequest(`contentType takes printable ASCII, not ${shown(contentType)}`);
   }
   if (typeof value === "string") {
     const type = contentType ?? TEXT_TYPE;
@@ -193,21 +193,37 @@ function parameterOf(entry: string, name: string): string | undefined {
 export function resultOf<Value>({ status, headers, body }: HttpAnswer, node: string): GetResult<Value> {
   const context = headers["murmur-context"] as string;
   const replicas = parseServerTiming(headers["server-timing"] as string | undefined);
+  const expiresAt = headers["murmur-expires"] as string | undefined;
   if (status !== 200 && status !== 204) {
     const several = status === 404 ? [] : siblingsIn<Value>(body, node);
-    return { found: status !== 404, ...severalOf(several), context, replicas };
+    return { found: status !== 404, ...severalOf(several), context, replicas, ...expiryOf({ expiresAt }) };
   }
   const contentType = headers["content-type"] ?? BYTES_TYPE;
   const value = decodeValue(body, contentType) as Value;
   const result = { found: true, value, values: [value], siblings: [], contentType, context, replicas };
+  if (expiresAt !== undefined) Object.assign(result, expiryOf({ expiresAt }));
   // Only the answers of agreed buckets have a fencing token. Their context names one version.
   return headers["murmur-fence"] === undefined ? result : { ...result, version: context };
 }
 
 /** A value in the JSON of an answer. */
-export interface Base64Value {
+export interface Base64Value extends Expiring {
   readonly value: string;
   readonly contentType: string;
+}
+
+export interface Expiring {
+  readonly expiresAt?: string | undefined;
+}
+
+/** The field `expiresAt` of a result, if the item's value expires, or all its siblings do. */
+export function expiryOf(
+  item: Expiring & { readonly siblings?: readonly Expiring[] },
+): Pick<GetResult, "expiresAt"> | undefined {
+  if (item.expiresAt === undefined && item.siblings === undefined) return undefined;
+  const endsMs = (item.siblings ?? [item]).map(({ expiresAt }) => (expiresAt ? Date.parse(expiresAt) : Infinity));
+  const lastMs = Math.max(...endsMs);
+  return Number.isFinite(lastMs) ? { expiresAt: new Date(lastMs) } : undefined;
 }
 
 type Contents<Value> = Pick<GetResult<Value>, "value" | "values" | "siblings" | "contentType">;

@@ -61,7 +61,9 @@ const OPTIONS = {
 type Wish = keyof typeof OPTIONS;
 
 /** These are no options, or need an answer to show their effect: options-on-node.test.ts has `single`. */
-const LEFT_OUT = "bucket key value delete op reads writes nodes ca headersFor single merge reset follow".split(" ");
+const LEFT_OUT = "bucket key value delete op reads writes nodes ca headersFor single merge reset follow schema".split(
+  " ",
+);
 
 const READ: Wish[] = ["level", "readLevel"];
 const CONDITIONS: Wish[] = ["version", "condition", "absence", "fence"];
@@ -92,6 +94,8 @@ const spread = (base: object, options: object) => ({ ...base, ...options }) as n
 
 const CALLS: Readonly<Record<string, readonly [matters: readonly Wish[], run: Run]>> = {
   get: [[...READ, "cell"], (bucket, options) => bucket.get("k", options)],
+  getMany: [[...READ, "cell"], (bucket, options) => bucket.getMany(["k"], options)],
+  exists: [[...READ, "cell"], (bucket, options) => bucket.exists("k", options)],
   count: [[...READ, "cell"], (bucket, options) => bucket.count("k", options)],
   elements: [[...READ, "cell"], (bucket, options) => bucket.elements("k", options)],
   fields: [[...READ, "cell"], (bucket, options) => bucket.fields("k", options)],
@@ -115,6 +119,7 @@ const CALLS: Readonly<Record<string, readonly [matters: readonly Wish[], run: Ru
   editMap: [EDIT, (bucket, options) => bucket.editMap("k", { set: { a: 1 } }, options)],
   keys: [LIST, (bucket, options) => bucket.keys(options)],
   eachKey: [LIST, (bucket, options) => drain(bucket.eachKey(options))],
+  entries: [[...LIST, "cell"], (bucket, options) => drain(bucket.entries(options))],
   range: [[...LIST, "cell"], (bucket, options) => bucket.range("k", options)],
   eachCell: [[...LIST, "cell"], (bucket, options) => drain(bucket.eachCell("k", options))],
   countCells: [[...READ, ...SELECT, "cell"], (bucket, options) => bucket.countCells("k", options)],

@@ -8,7 +8,7 @@ import { closable } from "../closable.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { type Circumstances, checkOptions } from "../option-checks.js";
 import type { ClientParts } from "../shared.js";
-import { type Base64Value, plainOf, severalOf, siblingOf, singleOf } from "../values.js";
+import { type Base64Value, expiryOf, plainOf, severalOf, siblingOf, singleOf } from "../values.js";
 import { askForPage, type ChangeAnswer, type PageAnswer, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
 
@@ -97,15 +97,13 @@ export function changeOf<Value>(
   if (key64 === undefined) contexts.onSeen({ bucket, key, sort }, context);
   if (kind === "delete") return { kind, ...address, context };
   const contents = siblings ? severalOf(siblings.map(siblingOf<Value>)) : singleOf<Value>(answer as Base64Value);
-  const endsMs = (siblings ?? [answer]).map(({ expiresAt }) => (expiresAt ? Date.parse(expiresAt) : Infinity));
-  const expiresAtMs = Math.max(...endsMs);
   return {
     kind,
     ...address,
     ...contents,
     context,
     ...(answer.fence !== undefined && { version: context }),
-    ...(Number.isFinite(expiresAtMs) && { expiresAt: new Date(expiresAtMs) }),
+    ...expiryOf(answer),
     ...plainOf(type, contents.value),
   };
 }

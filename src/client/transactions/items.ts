@@ -6,6 +6,7 @@ import { asBuffer } from "../../util/bytes.js";
 import { nearestName } from "../../util/text.js";
 import { checkBucket, checkKey, hasNoVersion, ttlOf, versionOf } from "../arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
+import type { KeyOrCell } from "../options.js";
 import { type Base64Value, encodeInPlace } from "../values.js";
 import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
 
@@ -22,7 +23,7 @@ export interface SentItems {
   readonly checks: readonly SentCheck[];
 }
 
-const CHECK_FIELDS = ["bucket", "key", "sort", "version", "ifVersion", "ifAbsent"];
+const CHECK_FIELDS = ["bucket", "key", "sort", "version", "ifVersion", "ifAbsent", "ifExists"];
 const WRITE_FIELDS = [...CHECK_FIELDS, "value", "delete", "contentType", "ttl", "fence"];
 
 /** Throws a BadRequestError unless `given` is an object with only these fields. */
@@ -58,9 +59,23 @@ export function checkedKey({ bucket, key, sort }: TransactionKey, place: string)
   return sort === undefined ? { bucket, key } : { bucket, key, sort };
 }
 
+export function checkedKeys(bucket: string, keys: readonly KeyOrCell[], call: string): TransactionKey[] {
+  return Array.from(keys, (key, index) => {
+    const place = `keys[${index}] of ${call}`;
+    const cell = typeof key === "object" ? key : { key };
+    checkFields(place, cell, ["key", "sort"]);
+    return checkedKey({ ...cell, bucket }, place);
+  });
+}
+
 function encodeCheck(check: TransactionCheck, place: string, names: readonly string[] = CHECK_FIELDS): SentCheck {
   checkFields(place, check, names);
-  return { ...checkedKey(check, place), ifAbsent: hasNoVersion(check) || check.ifAbsent, ifVersion: versionOf(check) };
+  return {
+    ...checkedKey(check, place),
+    ifAbsent: hasNoVersion(check) || check.ifAbsent,
+    ifVersion: versionOf(check),
+    ifExists: check.ifExists,
+  };
 }
 
 export function encodeWrite(write: TransactionPut | TransactionDelete, place: string): SentWrite {

@@ -3,7 +3,7 @@
  */
 import { utf8 } from "../../util/bytes.js";
 import { idempotencyKeyOf } from "../arguments.js";
-import { learnNow, parsedAnswer } from "../cluster-call.js";
+import { learnNow, parsedAnswer, writeRefusalOfOldNode } from "../cluster-call.js";
 import { clockMsOf } from "../cluster-clock.js";
 import { MurmurError, promised, UnavailableError } from "../errors.js";
 import { coveringKeys, FunctionScope } from "../function-scope.js";
@@ -79,8 +79,8 @@ export async function readTogether(
 ): Promise<Stored[]> {
   const request = { body: { reads }, headers: [], isWrite: false, resultCount: reads.length, attempts: 0 };
   const { results = [] } = await withRetries(shared.world, bounds.signal, () => send(shared, request, bounds));
-  return results.map(({ status, value, contentType, context }) =>
-    status === 200 ? { value, contentType, version: context } : {},
+  return results.map(({ status, value, contentType, context, expiresAt }) =>
+    status === 200 ? { value, contentType, version: context, expiresAt } : {},
   );
 }
 
@@ -163,7 +163,7 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
       }
       const isResult = isUnmet || (status === 200 && answer.results?.length === resultCount);
       if (isResult) resolve(answer);
-      return isResult;
+      return writeRefusalOfOldNode(answered, node) ?? isResult;
     };
     const what = { kind: "bulk", isWrite, owners: [], mayHedge: false, isIdempotent: true, clock: undefined } as const;
     const waitsUntilMs = isWrite ? shared.world.nowMs() + ALONE_MS : undefined;

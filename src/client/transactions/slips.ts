@@ -41,6 +41,7 @@ export function guardedRead<Read>(read: Promise<Read>): Promise<Read> {
     found: NOT_AWAITED,
     value: NOT_AWAITED,
     version: NOT_AWAITED,
+    expiresAt: NOT_AWAITED,
     valueOf: NOT_AWAITED,
   });
 }

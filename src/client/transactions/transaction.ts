@@ -2,14 +2,17 @@
  * `db.transaction`: optimistic concurrency control. The function holds no lock. Its writes are collected, and the versions
  * that it has read become the conditions of one request. If one of them has changed, the function runs again.
  */
+import { ClientBucket } from "../bucket.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { coveringKeys, FunctionScope } from "../function-scope.js";
 import type { CallBounds } from "../operation.js";
+import type { Bucket, KeyOrCell } from "../options.js";
 import { backoffMs } from "../retry.js";
+import { SchemaBucket } from "../schema.js";
 import type { ClientParts } from "../shared.js";
-import { siblingOf } from "../values.js";
+import { expiryOf, siblingOf } from "../values.js";
 import { atMost, pause } from "../waiting.js";
-import { checkedKey, checkFields, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
+import { checkedKey, checkedKeys, checkFields, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
 import { commit, readTogether, type Stored } from "./requests.js";
 import { forgottenAwait, guardedRead, guardedReads, spoiledRead } from "./slips.js";
 import type {
@@ -76,7 +79,8 @@ class Run implements Transaction {
   private readonly asked = new Set<string>();
   /** Those of the fetched keys that the function has seen. */
   private readonly seen = new Map<string, Fetched>();
-  private readonly writes = new Map<string, SentWrite>();
+  /** A write is a promise if an asynchronous schema validates it. */
+  private readonly writes = new Map<string, SentWrite | Promise<SentWrite>>();
   private moments = 0;
   private readsUnderWay = 0;
   private isOver = false;
@@ -103,10 +107,11 @@ class Run implements Transaction {
     try {
       // With one moment's values of these keys, a function that only reads cannot lose to writers again.
       await this.fetch(expected);
-      const [outcome] = await Promise.allSettled([this.scope.run(async () => work(this))]);
+      const [ended] = await Promise.allSettled([this.scope.run(async () => work(this))]);
       this.isOver = true;
+      if (ended.status === "fulfilled") await this.checkAwaited();
+      const outcome = ended.status === "fulfilled" ? ((await this.refusalOfSchema()) ?? ended) : ended;
       const hasReturned = outcome.status === "fulfilled";
-      if (hasReturned) await this.checkAwaited();
       const isFinished = await this.finish(hasReturned);
       if (hasReturned && this.isUsedLate) throw forgottenAwait(isFinished && this.writes.size > 0);
       if (isFinished) return outcome;
@@ -118,51 +123,59 @@ class Run implements Transaction {
     }
   }
 
-  get<Value>(bucket: string, key: string, options: Pick<TransactionKey, "sort"> = {}): Promise<TransactionRead<Value>> {
+  get<Value>(
+    bucket: string | Bucket,
+    key: string,
+    options: Pick<TransactionKey, "sort"> = {},
+  ): Promise<TransactionRead<Value>> {
     return guardedRead(this.readOne<Value>(bucket, key, options));
   }
 
   private async readOne<Value>(
-    bucket: string,
+    bucket: string | Bucket,
     key: string,
     options: Pick<TransactionKey, "sort">,
   ): Promise<TransactionRead<Value>> {
     checkFields("the options of tx.get", options, ["sort"]);
-    const [read] = await this.read<Value>([checkedKey({ bucket, key, sort: options.sort }, "tx.get")]);
+    const [read] = await this.read<Value>([
+      checkedKey({ bucket: this.bucketName(bucket), key, sort: options.sort }, "tx.get"),
+    ]);
     return read as TransactionRead<Value>;
   }
 
-  getMany<Value>(
-    bucket: string,
-    keys: readonly (string | Omit<TransactionKey, "bucket">)[],
-  ): Promise<TransactionRead<Value>[]> {
+  getMany<Value>(bucket: string | Bucket, keys: readonly KeyOrCell[]): Promise<TransactionRead<Value>[]> {
     return guardedReads(this.readMany<Value>(bucket, keys), Array.isArray(keys) ? keys.length : 0);
   }
 
   private async readMany<Value>(
-    bucket: string,
-    keys: readonly (string | Omit<TransactionKey, "bucket">)[],
+    bucket: string | Bucket,
+    keys: readonly KeyOrCell[],
   ): Promise<TransactionRead<Value>[]> {
-    if (!Array.isArray(keys)) throw badRequest("tx.getMany takes the name of a bucket and a list of keys");
-    const addresses = keys.map((key, index) => {
-      const place = `keys[${index}] of tx.getMany`;
-      const cell = typeof key === "object" ? key : { key };
-      checkFields(place, cell, ["key", "sort"]);
-      return checkedKey({ ...cell, bucket }, place);
-    });
-    return await this.read(addresses);
+    if (!Array.isArray(keys)) throw badRequest("tx.getMany takes a bucket and a list of keys");
+    return await this.read(checkedKeys(this.bucketName(bucket), keys, "tx.getMany"));
   }
 
-  put(bucket: string, key: string, value: unknown, options: TransactionPutOptions = {}): void {
+  put(bucket: string | Bucket, key: string, value: unknown, options: TransactionPutOptions = {}): void {
     this.checkOpen();
     checkFields("the options of tx.put", options, ["sort", "contentType", "ttl", "fence"]);
-    this.write(encodeWrite({ ...options, bucket, key, value }, "tx.put"));
+    const address = checkedKey({ bucket: this.bucketName(bucket), key, sort: options.sort }, "tx.put");
+    const item = { ...options, ...address };
+    const encode = (valid: unknown) => encodeWrite({ ...item, value: valid }, "tx.put");
+    this.write(address, bucket instanceof SchemaBucket ? bucket.withValid(key, value, encode) : encode(value));
   }
 
-  delete(bucket: string, key: string, options: TransactionDeleteOptions = {}): void {
+  delete(bucket: string | Bucket, key: string, options: TransactionDeleteOptions = {}): void {
     this.checkOpen();
     checkFields("the options of tx.delete", options, ["sort", "fence"]);
-    this.write(encodeWrite({ ...options, bucket, key, delete: true }, "tx.delete"));
+    const write = encodeWrite({ ...options, bucket: this.bucketName(bucket), key, delete: true }, "tx.delete");
+    this.write(write, write);
+  }
+
+  private bucketName(bucket: string | Bucket): string {
+    if (typeof bucket !== "object") return bucket;
+    if (bucket instanceof ClientBucket && bucket.shared.knownNodes === this.shared.knownNodes) return bucket.name;
+    // The bucket of another client may lie in another cluster.
+    throw badRequest("a transaction takes the name of a bucket, or what db.bucket of the same client has returned");
   }
 
   /** Reads those of the keys that this run has not read yet. Of two concurrent reads of a key, the first answer counts. */
@@ -208,7 +221,7 @@ class Run implements Transaction {
    * the values of one moment: its error or result may come from values that never existed together. False: it must run again.
    */
   private async finish(hasReturned: boolean): Promise<boolean> {
-    const written = hasReturned ? this.writes : new Map<string, SentWrite>();
+    const written = hasReturned ? await this.writesToCommit() : new Map<string, SentWrite>();
     const moments = new Set([...this.seen.values()].map(({ moment }) => moment));
     if (written.size === 0 && moments.size <= 1) return true;
     const conditions = new Map([...this.seen].map(([name, fetched]) => [name, checkOf(fetched)]));
@@ -234,11 +247,11 @@ class Run implements Transaction {
     }
     this.readsUnderWay++;
     try {
-      await this.fetch(unwritten);
+      const [written] = await Promise.all([Promise.all(ownWrites), this.fetch(unwritten)]);
+      return addresses.map((address, index) => decoded(written[index] ?? this.see(nameOf(address))));
     } finally {
       this.readsUnderWay--;
     }
-    return addresses.map((address, index) => decoded(ownWrites[index] ?? this.see(nameOf(address))));
   }
 
   private see(name: string): Stored {
@@ -247,10 +260,31 @@ class Run implements Transaction {
     return fetched.stored;
   }
 
-  /** The last write of a key counts, but the fence of an earlier one still guards it. */
-  private write(write: SentWrite): void {
-    const name = nameOf(write);
-    this.writes.set(name, { ...write, fence: write.fence ?? this.writes.get(name)?.fence });
+  private write(address: TransactionKey, write: SentWrite | Promise<SentWrite>): void {
+    const name = nameOf(address);
+    const earlier = this.writes.get(name);
+    if (earlier instanceof Promise || write instanceof Promise) {
+      const validated = Promise.all([earlier, write]).then((both) => lastWrite(...both));
+      // A refusal is reported when the function reads the key or returns.
+      validated.catch(() => {});
+      this.writes.set(name, validated);
+    } else {
+      this.writes.set(name, lastWrite(earlier, write));
+    }
+  }
+
+  /** The refusal of an asynchronous schema counts as if the function had thrown it. */
+  private async refusalOfSchema(): Promise<PromiseRejectedResult | undefined> {
+    return (await Promise.allSettled(this.writes.values())).find((each) => each.status === "rejected");
+  }
+
+  /** A node keeps only the expiry of a version that the write names, so such keys are read if the function has not. */
+  private async writesToCommit(): Promise<Map<string, SentWrite>> {
+    const writes = await Promise.all(this.writes.values());
+    const keeping = writes.filter(({ ttl }) => ttl === "keep").map((write) => checkedKey(write, "tx.put"));
+    await this.fetch(keeping);
+    for (const address of keeping) this.see(nameOf(address));
+    return new Map(writes.map((write) => [nameOf(write), write]));
   }
 
   private checkOpen(): void {
@@ -266,12 +300,24 @@ function nameOf({ bucket, key, sort }: TransactionKey): string {
   return JSON.stringify([bucket, key, sort]);
 }
 
+/** The last write of a key counts, but the fence of an earlier one still guards it, and its expiry is the one to keep. */
+function lastWrite(earlier: SentWrite | undefined, write: SentWrite): SentWrite {
+  if (earlier === undefined) return write;
+  return { ...write, fence: write.fence ?? earlier.fence, ttl: write.ttl === "keep" ? earlier.ttl : write.ttl };
+}
+
 function checkOf({ address, stored: { version } }: Fetched): SentCheck {
   return version === undefined ? { ...address, ifAbsent: true } : { ...address, ifVersion: version };
 }
 
 /** Each read decodes anew, so the function may change the object that it gets. */
-function decoded<Value>({ value, contentType, version }: Stored): TransactionRead<Value> {
+function decoded<Value>({ value, contentType, version, expiresAt }: Stored): TransactionRead<Value> {
   const found = value !== undefined && contentType !== undefined;
-  return { found, value: found ? (siblingOf({ value, contentType }).value as Value) : undefined, contentType, version };
+  return {
+    found,
+    value: found ? (siblingOf({ value, contentType }).value as Value) : undefined,
+    contentType,
+    version,
+    ...expiryOf({ expiresAt }),
+  };
 }

@@ -1,7 +1,7 @@
 /**
  * The public types of transactions. Like those of options.ts, they use no library's types.
  */
-import type { Abort } from "../options.js";
+import type { Abort, Bucket, ForEachKey, KeyList, KeyOrCell, Narrowed } from "../options.js";
 
 /** A key, or a cell, of a bucket with `writes: agreed`. */
 export interface TransactionKey {
@@ -21,6 +21,8 @@ export interface TransactionCheck extends TransactionKey {
   readonly ifVersion?: string | undefined;
   /** The key must have no value. */
   readonly ifAbsent?: boolean | undefined;
+  /** The key must have a value, of whatever version. */
+  readonly ifExists?: true | undefined;
 }
 
 /** Options of `tx.delete`. */
@@ -33,8 +35,11 @@ export interface TransactionDeleteOptions extends Pick<TransactionKey, "sort"> {
 export interface TransactionPutOptions extends TransactionDeleteOptions {
   /** The content type to store, as for `put`. */
   readonly contentType?: string | undefined;
-  /** The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. */
-  readonly ttl?: string | number | undefined;
+  /**
+   * The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. With `keep`, it expires when the
+   * old one would have; in `transact` that needs a `version`.
+   */
+  readonly ttl?: "keep" | (string & {}) | number | undefined;
 }
 
 /** A put among the `writes` of `transact`. */
@@ -93,23 +98,72 @@ export interface TransactionRead<Value = unknown> {
   readonly contentType: string | undefined;
   /** The version of `value`. Undefined when the key has no value, or this transaction has written it. */
   readonly version: string | undefined;
+  /** When the value expires. Undefined if it does not, or this transaction has written it. */
+  readonly expiresAt?: Date;
 }
 
-/** What the function of `db.transaction` reads and writes with. It serves one run of that function. */
+/** What a transaction has read, with a `value` that is defined if `found` is true. */
+export type NarrowedRead<Value = unknown> = Narrowed<TransactionRead<Value>, Value>;
+
+/** A bucket of the same client, which brings its type and its schema along, or the name of a bucket. */
+type BucketOrName<Value> = string | Bucket<Value, unknown>;
+
+/** Lists of at least so many keys. TypeScript cannot count the keys of a call that has a type argument in another way. */
+type AtLeast = {
+  1: readonly [KeyOrCell, ...KeyOrCell[]];
+  2: readonly [KeyOrCell, ...AtLeast[1]];
+  3: readonly [KeyOrCell, ...AtLeast[2]];
+  4: readonly [KeyOrCell, ...AtLeast[3]];
+};
+
+/** The same type, but not inferred from this argument. Compilers before TypeScript 5.4 lack `NoInfer`. */
+type NotInferred<Value> = [Value][Value extends unknown ? 0 : never];
+
+/**
+ * What the function of `db.transaction` reads and writes with. It serves one run of that function. Each method takes the
+ * name of a bucket, or the bucket itself, whose type and schema then apply.
+ */
 export interface Transaction {
   /** Reads a key, with what this transaction has written. The transaction commits only if nobody else changes the key. */
+  get<Value = unknown>(
+    bucket: BucketOrName<Value>,
+    key: string,
+    options?: Pick<TransactionKey, "sort">,
+  ): Promise<NarrowedRead<Value>>;
+  // Stand-ins that programs have written for this interface compile only beside this signature of earlier releases.
   get<Value = unknown>(
     bucket: string,
     key: string,
     options?: Pick<TransactionKey, "sort">,
   ): Promise<TransactionRead<Value>>;
   /** Reads several keys, or cells such as `{ key, sort }`, in one request. The results are in the same order. */
-  getMany<Value = unknown>(
-    bucket: string,
-    keys: readonly (string | Omit<TransactionKey, "bucket">)[],
-  ): Promise<TransactionRead<Value>[]>;
+  getMany<Value = unknown, Keys extends KeyList = AtLeast[4]>(
+    bucket: BucketOrName<Value>,
+    keys: Keys,
+  ): Promise<ForEachKey<Keys, NarrowedRead<Value>>>;
+  getMany<Value = unknown, Keys extends KeyList = AtLeast[3]>(
+    bucket: BucketOrName<Value>,
+    keys: Keys,
+  ): Promise<ForEachKey<Keys, NarrowedRead<Value>>>;
+  getMany<Value = unknown, Keys extends KeyList = AtLeast[2]>(
+    bucket: BucketOrName<Value>,
+    keys: Keys,
+  ): Promise<ForEachKey<Keys, NarrowedRead<Value>>>;
+  getMany<Value = unknown, Keys extends KeyList = AtLeast[1]>(
+    bucket: BucketOrName<Value>,
+    keys: Keys,
+  ): Promise<ForEachKey<Keys, NarrowedRead<Value>>>;
+  getMany<Value = unknown, Keys extends KeyList = readonly KeyOrCell[]>(
+    bucket: BucketOrName<Value>,
+    keys: Keys,
+  ): Promise<ForEachKey<Keys, NarrowedRead<Value>>>;
   /** Notes a value, which is stored when the transaction commits. */
-  put(bucket: string, key: string, value: unknown, options?: TransactionPutOptions): void;
+  put<Value = unknown, Input = Value>(
+    bucket: string | Bucket<Value, Input>,
+    key: string,
+    value: NotInferred<Input>,
+    options?: TransactionPutOptions,
+  ): void;
   /** Notes that the key is deleted when the transaction commits. */
-  delete(bucket: string, key: string, options?: TransactionDeleteOptions): void;
+  delete(bucket: BucketOrName<unknown>, key: string, options?: TransactionDeleteOptions): void;
 }

@@ -1,0 +1,103 @@
+/**
+ * `getMany` and `entries`: reads of any number of keys, in batches that keep to the limits of the nodes.
+ */
+import { batchOf } from "./batch.js";
+import type { BatchOptions, BatchRead, BatchReadResult } from "./batch-types.js";
+import { closable } from "./closable.js";
+import { askAny, countdown, type JsonCall, learnBuckets } from "./cluster-call.js";
+import { badRequest, MurmurError } from "./errors.js";
+import { allCells, pagesOfKeys, untilAborted } from "./listing.js";
+import { checkOptions } from "./option-checks.js";
+import type { Abort, EntriesOptions, Entry, GetManyOptions, GetManyResult, KeyList } from "./options.js";
+import { isTransient } from "./retry.js";
+import type { ClientParts } from "./shared.js";
+import { checkedKeys } from "./transactions/items.js";
+
+export async function getMany<Value>(
+  shared: ClientParts,
+  bucket: string,
+  keys: KeyList,
+  options: GetManyOptions,
+): Promise<GetManyResult<Value>[]> {
+  checkOptions("getMany", options);
+  if (!Array.isArray(keys)) throw badRequest("getMany takes a list of keys, such as ['ada', 'eve']");
+  const addresses = checkedKeys(bucket, keys, "getMany");
+  const { consistency, r, hedge, readRepair, mend, merge, single, signal } = options;
+  const settings = { consistency, r, hedge, readRepair, mend, merge, single, signal };
+  const leftMs = countdown(shared, options.timeoutMs);
+  const results = new Array<GetManyResult<Value>>(addresses.length);
+  const unread = [...addresses.keys()];
+  let itemsMax = Number.POSITIVE_INFINITY;
+  while (unread.length > 0) {
+    const part = unread.splice(0, Math.min(itemsMax, shared.nodeLimits.batchItems));
+    const reads = part.map((index) => addresses[index] as BatchRead);
+    const answers = await readBatch(shared, { ...settings, reads, timeoutMs: leftMs() });
+    for (const [at, index] of part.entries()) {
+      const answer = answers[at] as BatchReadResult<Value>;
+      if (answer.ok) {
+        const { ok: _, ...result } = answer;
+        results[index] = result;
+      } else if (answer.error.code === "too-large" && part.length > 1) {
+        unread.push(index);
+        itemsMax = Math.ceil(part.length / 2);
+      } else {
+        throw answer.error;
+      }
+    }
+  }
+  return results;
+}
+
+/** Unlike a caller's batch, this one is retried if a single read fails, as a `get` would be. */
+async function readBatch(
+  shared: ClientParts,
+  options: BatchOptions & { readonly reads: readonly BatchRead[] },
+): Promise<readonly BatchReadResult[]> {
+  const batch = batchOf(shared, options);
+  let results: readonly BatchReadResult[] = [];
+  const refusalIn: JsonCall["refusalIn"] = (answered) => {
+    results = batch.resultOf(answered).reads;
+    const error = results.flatMap((each) => (each.ok ? [] : each.error)).find(isTransient);
+    return error && { ...error, retryAfterMs: undefined };
+  };
+  try {
+    await askAny(shared, { ...batch.call, refusalIn }, options);
+    return results;
+  } catch (error) {
+    if (!(error instanceof MurmurError) || error.code !== "too-large") throw error;
+    return options.reads.map(() => ({ ok: false, error }));
+  }
+}
+
+export function entriesOf<Value>(
+  shared: ClientParts,
+  bucket: string,
+  options: EntriesOptions,
+): AsyncGenerator<Entry<Value>, void, undefined> {
+  return closable(options, (signal) => allEntries(shared, bucket, options, signal));
+}
+
+async function* allEntries<Value>(
+  shared: ClientParts,
+  bucket: string,
+  options: EntriesOptions,
+  signal: Abort,
+): AsyncGenerator<Entry<Value>, void, undefined> {
+  checkOptions("entries", options);
+  const { prefix, after, limit, consistency, r, timeoutMs, single } = options;
+  const reading = { consistency, r, timeoutMs, single, signal };
+  const { knownNodes } = shared;
+  if (knownNodes.hasCells(bucket) === undefined) await learnBuckets(shared, reading);
+  for await (const keys of pagesOfKeys("entries", shared, bucket, { ...reading, prefix, after, limit })) {
+    if (knownNodes.hasCells(bucket)) {
+      for (const key of keys) {
+        for await (const cell of allCells<Value>(shared, bucket, key, reading)) yield { key, ...cell };
+      }
+    } else {
+      const results = await getMany<Value>(shared, bucket, keys, reading);
+      // A key may have been deleted, or have expired, since it was listed.
+      const entries = results.flatMap(({ found, ...rest }, at) => (found ? { key: keys[at] as string, ...rest } : []));
+      yield* untilAborted(entries, signal);
+    }
+  }
+}

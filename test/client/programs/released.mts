@@ -1,0 +1,66 @@
+/** Uses of the client's types that release 0.3.0 accepts. typed.long.ts compiles this program, and nothing runs it. */
+import { type Bucket, type BucketOptions, type GetOptions, type GetResult, type Index, MurmurClient } from "murmurdb/client";
+import type { Transaction, TransactionRead } from "murmurdb/client";
+
+export interface CachedRead<Value> extends GetResult<Value> {
+  readonly ageMs: number;
+}
+export interface NamedRead extends TransactionRead<string> {
+  readonly key: string;
+}
+
+export class Prefixing extends MurmurClient {
+  override bucket(name: string, options?: BucketOptions): Bucket {
+    return super.bucket(`test-${name}`, options);
+  }
+}
+
+declare const db: MurmurClient;
+declare const options: GetOptions;
+const users: ReturnType<MurmurClient["bucket"]> = db.bucket("users");
+export const byContext: GetResult<string> = await users.get("ada", options);
+export const result: Awaited<ReturnType<Bucket["get"]>> = byContext;
+export const words: Parameters<Bucket["get"]> = ["ada"];
+export const byArgument: number | undefined = await users.update<number>("ada", (count = 0) => count + 1);
+export const byParameter = (await users.update("ada", (count: number | undefined) => (count ?? 0) + 1))?.toFixed();
+const swapped = await users.compareAndSet("ada", { age: 36 }, { version: undefined });
+if (swapped.ok === false) swapped.value?.age.toFixed();
+
+export const wrapped: Pick<Bucket, "get" | "put" | "range"> = {
+  get: <Value,>(key: string, given?: GetOptions): Promise<GetResult<Value>> => users.get<Value>(key, given),
+  put: (key, value) => users.put(key, value),
+  range: (key, given) => users.range(key, given),
+};
+
+export const wrappedClient: Pick<MurmurClient, "bucket"> = { bucket: (name) => db.bucket(name) };
+
+declare const index: Index<string>;
+export const wrappedIndex: Index<string> = { name: "", find: (given) => index.find(given), each: (given) => index.each(given) };
+
+declare function stored<Value>(bucket: string, key: unknown): TransactionRead<Value>;
+export class StandIn implements Transaction {
+  async get<Value>(bucket: string, key: string): Promise<TransactionRead<Value>> {
+    return stored(bucket, key);
+  }
+  async getMany<Value>(bucket: string, keys: readonly unknown[]): Promise<TransactionRead<Value>[]> {
+    return keys.map((key) => stored(bucket, key));
+  }
+  put(_bucket: string, _key: string, _value: unknown): void {}
+  delete(_bucket: string, _key: string): void {}
+}
+
+export function logging(tx: Transaction): Transaction {
+  return {
+    get: (bucket, key, given) => tx.get(bucket, key, given),
+    getMany: (bucket, keys) => tx.getMany(bucket, keys),
+    put: (bucket, key, value) => tx.put(bucket, key, value),
+    delete: (bucket, key) => tx.delete(bucket, key),
+  };
+}
+
+await db.transaction(async (tx) => {
+  const reads: TransactionRead<number>[] = await tx.getMany<number>("accounts", ["ada", "eve"]);
+  reads.push(await tx.get("accounts", "bob"));
+  const one = await tx.get<{ age: number }>("users", "ada");
+  return one.value?.age;
+});

@@ -1,0 +1,22 @@
+/** Compiles the programs of programs/ against the declarations of the package, as a user's project would. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+
+const cwd = fileURLToPath(new URL("../../../", import.meta.url));
+
+function compile(flags: string, ...programs: string[]): void {
+  const words = `--ignoreConfig --noEmit --skipLibCheck --module nodenext --target esnext ${flags}`.split(" ");
+  const files = programs.map((name) => `test/client/programs/${name}.mts`);
+  const { status, stdout } = spawnSync("node_modules/.bin/tsc", [...words, ...files], { cwd, encoding: "utf8" });
+  assert.equal(status, 0, stdout);
+}
+
+test("typed buckets accept right values and refuse wrong ones, and programs for release 0.3.0 compile", () => {
+  compile("--strict --noUncheckedIndexedAccess --exactOptionalPropertyTypes", "typed", "released");
+});
+
+test("programs for release 0.3.0 also compile without strict checks", () => {
+  compile("--strict false", "released");
+});
