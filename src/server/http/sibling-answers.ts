@@ -13,6 +13,7 @@ import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../util/bytes.js";
 import type { Address } from "./address.js";
+import { expiryText, lastExpiryMs } from "./expiry.js";
 import { contentTypeToSend, prefers } from "./headers.js";
 import { JSON_TYPE } from "./operations.js";
 import type { Edge } from "./server/edge.js";
@@ -45,8 +46,17 @@ export function siblingsType(accept: string | undefined): string {
 }
 
 /** A value in JSON, with its bytes in base64. */
-export function siblingOf({ contentType, value }: Content): { readonly contentType: string; readonly value: string } {
-  return { contentType: contentTypeToSend(contentType), value: asBuffer(value).toString("base64") };
+export function siblingOf(content: Content): {
+  readonly contentType: string;
+  readonly value: string;
+  readonly expiresAt: string | undefined;
+} {
+  const { contentType, value } = content;
+  return {
+    contentType: contentTypeToSend(contentType),
+    value: asBuffer(value).toString("base64"),
+    expiresAt: expiryText([content]),
+  };
 }
 
 function multipart(contents: readonly Content[], tag: string): SiblingsBody {
@@ -96,7 +106,8 @@ export function mergeSiblings(
   const { contents, context } = outcome.view;
   mergers.merge(bucket, textOf(key) ?? "", contents, (content) => {
     if (content === undefined) return done(outcome);
-    done({ ...outcome, view: { contents: [content], context }, isMerged: true });
+    const merged = { ...content, expiresAtMs: lastExpiryMs(contents) };
+    done({ ...outcome, view: { contents: [merged], context }, isMerged: true });
   });
 }
 

@@ -86,7 +86,7 @@ test("the results are those of the reads, then those of the writes, in the order
   assert.equal(results[0]?.context, written.results[1]?.context);
 });
 
-test("with details, reads answer the expiry of a value and the operation that makes an equal map", async () => {
+test("reads answer the expiry of a value, and with details the operation that makes an equal map", async () => {
   const op = { set: { name: "Ada" }, counters: { logins: 2 }, sets: { langs: { add: ["en"] } } };
   const writes = [
     { bucket: "users", key: "expiring", value: base64("x"), ttl: "60s" },
@@ -99,8 +99,8 @@ test("with details, reads answer the expiry of a value and the operation that ma
   assert.deepEqual(JSON.parse(detailed[1]?.op ?? ""), writes[1]?.op);
   const plain = (await resultsOf({ reads })).results;
   assert.deepEqual(
-    plain.map((result) => "expiresAt" in result || "op" in result),
-    [false, false],
+    plain.map((result) => ["expiresAt", "op"].filter((name) => name in result)),
+    [["expiresAt"], []],
   );
   assert.equal((await post({ reads, details: 1 })).status, 400);
 });

@@ -25,6 +25,7 @@ const SIBLING_SCHEMA = {
     contentType: { type: "string" },
     value: { type: "string", contentEncoding: "base64" },
     json: ANSWERED_JSON,
+    expiresAt: { type: "string", format: "date-time" },
   },
 };
 
@@ -141,6 +142,7 @@ export const ENVELOPE_SCHEMA = {
     found: { type: "boolean" },
     value: { type: "string", contentEncoding: "base64" },
     contentType: { type: "string" },
+    expiresAt: SIBLING_SCHEMA.properties.expiresAt,
     siblings: { type: "array", items: SIBLING_SCHEMA, description: "All values if there are several; else empty." },
     merged: {
       type: "boolean",
@@ -205,7 +207,7 @@ const BATCH_ITEM = {
     json: ANSWERED_JSON,
     value: { type: "string", contentEncoding: "base64" },
     contentType: { type: "string" },
-    expiresAt: { type: "string", format: "date-time", description: "With details, if the value expires." },
+    expiresAt: { type: "string", format: "date-time", description: "When the value expires, if it does." },
     op: { type: "string", description: "With details, of a map: the operation that makes an equal map, as JSON." },
     siblings: { type: "array", items: SIBLING_SCHEMA },
     merged: { type: "boolean" },
@@ -283,7 +285,7 @@ export function batchSchema(limits: Limits): object {
           "How long after the first attempt, which was not answered, the batch is sent again. It needs Murmur-Began, and each write that is not of a register an idempotencyKey.",
       },
       values: { ...VALUES_SCHEMA, description: VALUES_TEXT },
-      details: { type: "boolean", description: "true: reads answer expiresAt and op as well, for copies of the data." },
+      details: { type: "boolean", description: "true: reads of maps answer op as well, for copies of the data." },
       return: { enum: ["minimal", "representation"], description: "minimal: successful writes answer only 204." },
     },
   };
@@ -364,6 +366,7 @@ export const RANGE_SCHEMA = {
           },
           context: { type: "string" },
           fence: BATCH_ITEM.properties.fence,
+          expiresAt: BATCH_ITEM.properties.expiresAt,
         },
       },
     },
@@ -444,6 +447,10 @@ export const ANSWER_HEADERS = {
   ETag: {
     description: "A hash of the context. It names the version in a bucket with writes: agreed.",
     schema: { type: "string" },
+  },
+  "Murmur-Expires": {
+    description: "When the value that was read expires, or the last of its siblings.",
+    schema: { type: "string", format: "date-time" },
   },
   "Murmur-Fence": {
     description:

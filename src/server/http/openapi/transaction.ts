@@ -74,7 +74,8 @@ export function transactionOperation(limits: Limits, writeProblems: readonly Pro
 }
 
 function bodySchema(limits: Limits): Json {
-  const fields = writeFields(limits);
+  const ifExists = { type: ["boolean", "null"], description: "true: only if the key has a value. It is never false." };
+  const fields: Json = { ...writeFields(limits), ifExists };
   const listOf = (title: string, names: readonly string[]): Json => ({
     type: "array",
     items: itemSchema(title, Object.fromEntries(names.map((name) => [name, fields[name]]))),

@@ -103,6 +103,7 @@ function putOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfig, 
     throw refuseWith(new Problem("too-large", detail));
   }
   const ttl = ttlMs();
+  if (fields.ttl === "keep") throw refusal(`${place}.ttl`, "a batch cannot keep an expiry; a transaction can");
   const expiresAtMs = ttl === undefined ? undefined : edge.wallMs() + ttl;
   return { kind: "put", contentType: contentTypeOf(edge, fields, place), value, expiresAtMs };
 }

@@ -139,6 +139,7 @@ function itemOf(bucket: string, item: FoundItem, isAgreed: boolean): object {
     sort,
     contentType: single?.contentType,
     value: single?.value,
+    expiresAt: single?.expiresAt,
     siblings: single === undefined ? contents : undefined,
     context: contextText({ bucket, key: item.key, sort: sort === undefined ? undefined : item.sort }, view.context),
     fence: isAgreed ? highestTimeUs(view.context) : undefined,

@@ -187,6 +187,7 @@ function cellOf({ bucket, key }: Address, { sort, view }: LivingCell, isAgreed: 
     sort: asBuffer(sort).toString(),
     contentType: single?.contentType,
     value: single?.value,
+    expiresAt: single?.expiresAt,
     siblings: single === undefined ? contents : undefined,
     context: contextText({ bucket, key, sort }, view.context),
     fence: isAgreed ? highestTimeUs(view.context) : undefined,

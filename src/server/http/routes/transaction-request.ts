@@ -17,6 +17,7 @@ import type { ChangeId } from "../../../core/crdt/operation.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
 import { sentText } from "../../../util/sent-json.js";
 import { isBucketName } from "../address.js";
+import { keepRefusal } from "../expiry.js";
 import { hasJson, type ValueForm, valueFormIn, withJsonBytes } from "../json-values.js";
 import {
   catchRefusal,
@@ -28,7 +29,7 @@ import {
   refusal,
   refuseWith,
 } from "../operations.js";
-import { conditionOfItem } from "../preconditions.js";
+import { conditionOfItem, withIfExists } from "../preconditions.js";
 import { Problem } from "../problem.js";
 import { quoted } from "../query.js";
 import type { Edge } from "../server/edge.js";
@@ -37,11 +38,13 @@ import { BatchParser } from "./batch-request.js";
 /** Either `reads` is empty, or both `writes` and `checks` are. */
 export interface ParsedTransaction extends TransactRequest {
   readonly values: ValueForm;
+  /** Those of the writes that have `"ttl": "keep"`. */
+  readonly keeping: readonly TransactionWrite[];
   readonly reads: readonly TransactionKey[];
 }
 
 const READ_FIELDS = ["bucket", "key", "key64", "sort"];
-const CHECK_FIELDS = [...READ_FIELDS, "ifAbsent", "ifVersion"];
+const CHECK_FIELDS = [...READ_FIELDS, "ifAbsent", "ifVersion", "ifExists"];
 export const TRANSACTION_ITEM_FIELDS = {
   reads: READ_FIELDS,
   checks: CHECK_FIELDS,
@@ -62,13 +65,14 @@ export function parseTransaction(edge: Edge, body: Uint8Array, idKey: string | u
     if (typeof isFirst !== "boolean") throw refusal("firstAttempt", "takes true or false");
     const parser = new BatchParser(edge, { timeoutMs }, { idKey: undefined });
     const reads = itemsOf(edge, fields, "reads", (item, place) => parser.read(item, place));
-    // Without the field `op`, a write is a put or a delete.
-    const writes = itemsOf(edge, fields, "writes", (item, place) => parser.write(item, place) as TransactionWrite);
+    const writes = itemsOf(edge, fields, "writes", (item, place) => writeOf(parser, item, place));
+    const keeping = writes.filter((_, index) => (fields.writes as Fields[])[index]?.ttl === "keep");
     const checks = itemsOf(edge, fields, "checks", (item, place) => checkOf(edge, parser, item, place));
     const id = idKey === undefined ? undefined : idOf(idKey, fields);
     const transaction = {
       reads,
       writes,
+      keeping,
       checks,
       id,
       isFirst,
@@ -118,16 +122,29 @@ function checkAgreed(edge: Edge, bucket: string, place: string): void {
   throw refuseWith(new Problem("type-mismatch", detail));
 }
 
+function writeOf(parser: BatchParser, { ifExists, ...item }: Fields, place: string): TransactionWrite {
+  const isKeeping = item.ttl === "keep" && item.delete !== true;
+  // Without the field `op`, a write is a put or a delete.
+  const write = parser.write(isKeeping ? { ...item, ttl: undefined } : item, place) as TransactionWrite;
+  const condition = withIfExists(ifExists, write.condition, place);
+  if (condition instanceof Problem) throw refuseWith(condition);
+  const problem = isKeeping ? keepRefusal(condition, `${place}.`) : undefined;
+  if (problem !== undefined) throw refuseWith(problem);
+  return { ...write, condition };
+}
+
 function checkOf(
   edge: Edge,
   parser: BatchParser,
-  { ifAbsent, ifVersion, ...address }: Fields,
+  { ifAbsent, ifVersion, ifExists, ...address }: Fields,
   place: string,
 ): TransactionCheck {
   const { bucket, key, sort } = parser.read(address, place);
-  const condition = conditionOfItem({ ifAbsent, ifVersion }, { bucket, key, sort }, edge.bucket(bucket), place);
+  const other = conditionOfItem({ ifAbsent, ifVersion }, { bucket, key, sort }, edge.bucket(bucket), place);
+  const condition = other instanceof Problem ? other : withIfExists(ifExists, other, place);
   if (condition instanceof Problem) throw refuseWith(condition);
-  if (condition === undefined) throw refusal(place, "a check needs a condition: ifVersion, or ifAbsent: true");
+  if (condition === undefined)
+    throw refusal(place, "a check needs a condition: ifVersion, ifExists: true or ifAbsent: true");
   return { bucket, key, sort, condition };
 }
 

@@ -6,12 +6,17 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import type { FailedItem, TransactionKey } from "../../../core/agreement/transactions/transaction-api.js";
+import type {
+  FailedItem,
+  TransactionKey,
+  TransactOutcome,
+} from "../../../core/agreement/transactions/transaction-api.js";
 import type { Failure } from "../../../core/coordinator/coordinator.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { splitTarget, TRANSACTION_PATH } from "../address.js";
 import { clockHeader } from "../clock-header.js";
+import { keepExpiries } from "../expiry.js";
 import { attemptOf, contextText, idKeyOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { JSON_TYPE, typeRefusal } from "../operations.js";
@@ -108,12 +113,15 @@ function run(edge: Edge, response: HttpResponse, transaction: ParsedTransaction,
       else sendProblem(edge, response, problemOf(outcome.failure, []));
     });
   }
-  edge.reads.transact(transaction, (outcome) => {
+  const answer = (outcome: TransactOutcome): void => {
     end(outcome.ok ? "ok" : outcome.failure.kind);
     if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
     const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
     sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results }));
-  });
+  };
+  keepExpiries(edge, transaction, answer, (kept, leftMs) =>
+    edge.reads.transact({ ...transaction, writes: kept, deadlineMs: leftMs }, answer),
+  );
 }
 
 function sendValues(
