@@ -138,8 +138,9 @@ function nameOf(bucket: string, { key, sort }: ChangeJson): VNode {
 }
 
 function stateOf(change: ChangeJson): VNode | VNode[] {
-  const { kind, from, to, siblings = [change as Content] } = change;
-  if (kind === "put") return siblings.map((content) => h(Value, { content, form: "short" }));
+  const { kind, from, to, siblings = [change] } = change;
+  // The page does not ask for JSON values, so each has its bytes.
+  if (kind === "put") return (siblings as Content[]).map((content) => h(Value, { content, form: "short" }));
   if (kind === "delete") return html`<span class="quiet">deleted</span>`;
   const bounds = html`${from !== undefined && html` from ${keyText(from)}`}${to !== undefined && html` before ${keyText(to)}`}`;
   return html`<span class="quiet">all cells${bounds} are cleared</span>`;
