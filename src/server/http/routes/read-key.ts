@@ -25,7 +25,8 @@ import {
 } from "../headers.js";
 import { unmetStatus } from "../preconditions.js";
 import { Problem, problemOf } from "../problem.js";
-import { type KeyQuery, parseQuery } from "../query.js";
+import type { KeyQuery } from "../query.js";
+import { rememberingParser } from "../repeated-query.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
 import { sendProblem, sendTogether } from "../server/responses.js";
@@ -70,10 +71,12 @@ function envelope(address: Address, query: KeyQuery, outcome: Found, context: st
   });
 }
 
+const parseReadQuery = rememberingParser("read");
+
 /** Begins the request, or returns why it is refused. */
 export function read(call: HttpCall): Problem | undefined {
   const { edge, response, address, queryText } = call;
-  const query = parseQuery("read", queryText, edge.bucket(address.bucket), edge.limits);
+  const query = parseReadQuery(queryText, edge.bucket(address.bucket), edge.limits);
   if (query instanceof Problem) return query;
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;

@@ -38,11 +38,14 @@ import {
 import { conditionalWriteRefusal, conditionOf } from "../preconditions.js";
 import { badRequest, Problem } from "../problem.js";
 import { type KeyQuery, parseQuery } from "../query.js";
+import { rememberingParser } from "../repeated-query.js";
 import { expectedBytes, readBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
 import { sendProblem, sendTogether } from "../server/responses.js";
 import { sendFailure } from "./read-key.js";
+
+const parsePutQuery = rememberingParser("put");
 
 /** Begins the request, or returns why it is refused. */
 export function put(call: HttpCall): Problem | undefined {
@@ -53,7 +56,7 @@ export function put(call: HttpCall): Problem | undefined {
   if (unsupported !== undefined) return unsupported;
   const contentType = contentTypeToStore(headers["content-type"], edge.limits.contentTypeBytesMax);
   if (contentType instanceof Problem) return contentType;
-  const query = parseQuery("put", queryText, bucket, edge.limits);
+  const query = parsePutQuery(queryText, bucket, edge.limits);
   if (query instanceof Problem) return query;
   const options = headerOptionsOf(edge, address, query, headers);
   if (options instanceof Problem) return options;
