@@ -141,7 +141,7 @@ class Operation {
     let flight: InFlightRequest;
     const done = (outcome: HttpOutcome) => this.onOutcome(flight, outcome, isHedge);
     try {
-      const request = withBeganHeader(this.call.request(this.sentTimeoutMs, repeatedMs), this.attempts.beganUs);
+      const request = this.requestOf(repeatedMs);
       if (this.tried.length === 1 && isTraced()) this.trace = new CallTrace(this.parts, request, this.call.isWrite);
       this.trace?.onAttempt(endpoint.url, isHedge);
       // A subscriber may have aborted the call.
@@ -154,12 +154,17 @@ class Operation {
     }
   }
 
+  private requestOf(repeatedMs: number | undefined): HttpRequest {
+    const { call } = this;
+    const request = call.request(this.sentTimeoutMs, repeatedMs);
+    if (!call.mayHedge) return withHeader(request, "Murmur-Began", this.attempts.beganUs);
+    // Without this header the node might ask the late owner too, and wait for it as long again.
+    return withHeader(request, "Murmur-Late", call.owners.find(({ isLate }) => isLate)?.id);
+  }
+
   /**
    * Hedges the request when the node is silent for longer than usual. The next check comes after twice that time: the
    * second node may be silent or refuse as well, or there was none, or no token.
-   *
-   * The second node may hedge its calls to the replicas too, because the silent node is likely to be one of them.
-   * Client and nodes have separate budgets for this.
    */
   private awaitSilence(endpoint: Endpoint): void {
     if (this.isOver) return;
@@ -326,8 +331,8 @@ function nothing(): void {}
  */
 const REPEAT_MS_MIN = 250;
 
-function withBeganHeader(request: HttpRequest, beganUs: number | undefined): HttpRequest {
-  if (beganUs === undefined) return request;
+function withHeader(request: HttpRequest, name: string, value: string | number | undefined): HttpRequest {
+  if (value === undefined) return request;
   const { method, path, headers, body } = request;
-  return { method, path, headers: [...headers, "Murmur-Began", String(beganUs)], body };
+  return { method, path, headers: [...headers, name, String(value)], body };
 }

@@ -261,9 +261,12 @@ test("a read of a silent node is hedged; then other nodes are preferred, for wri
   await db.bucket("b").put("k", 1);
   await db.bucket("b").get("k", { hedge: "p95" });
   assert.deepEqual(who(cluster.node("n2").asked), ["n2 GET", "n2 PUT", "n2 GET"]);
+  const named = () => cluster.asked.map(({ headers }) => headers["murmur-late"]);
+  assert.deepEqual(named(), [undefined, "n1", undefined, "n1"], "reads name the silent node");
   cluster.node("n1").instead = () => false;
   for (const answer of held) answer();
   await asksUntil(() => cluster.node("n1").asked.length > 1);
+  assert.equal(cluster.node("n1").asked.at(-1)?.headers["murmur-late"], undefined);
 });
 
 test("if the second node of a read is silent or refuses as well, a third one gets it", async () => {

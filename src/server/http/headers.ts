@@ -6,6 +6,7 @@
  *     Murmur-Fence     in agreed buckets: the fencing token of this version, which rises with each change
  *     Server-Timing    the replicas that were asked, when, and how long they took
  *     Murmur-Began     when the client began this write, so that it can be repeated (core/coordinator/repeated-write.ts)
+ *     Murmur-Late      a node that has not answered the client in time, and that a read should ask last
  *     Idempotency-Key  the client's name for a change, so that a retry counts once (docs/idempotency.md)
  *     Content-Type     kept with the value, and never trusted
  */

@@ -82,6 +82,7 @@ export function read(call: HttpCall): Problem | undefined {
   if (refusal !== undefined) return refusal;
   const { level, deadlineMs, hedge, readRepair, sort, part } = query;
   const isInParts = part === undefined ? undefined : true;
+  const lateNode = call.request.headers["murmur-late"] as string | undefined;
   const startedMs = performance.now();
   const finish = (outcome: MergedOutcome): void => {
     edge.leave(0);
@@ -90,7 +91,7 @@ export function read(call: HttpCall): Problem | undefined {
     else answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) });
   };
   edge.reads.read(
-    { bucket: address.bucket, key: address.key, sort, level, deadlineMs, hedge, readRepair, isInParts },
+    { bucket: address.bucket, key: address.key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode },
     (outcome) => {
       if (outcome.ok) edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
       if (query.merge) mergeSiblings(edge.mergers, address, outcome, finish);
