@@ -20,7 +20,7 @@ import { DiskRoom, type DiskState, limitsOnDisk, type StoreSizes } from "./disk-
 import { type StorageEngine, WalEngine } from "./engine.js";
 import { newGate } from "./read-ahead/gate.js";
 import { ReadAhead } from "./read-ahead/read-ahead.js";
-import { diskWaitMs } from "./read-ahead/slow-reads.js";
+import { ReadTimer } from "./read-ahead/read-timer.js";
 import { copyInThread, replaceWithCopy } from "./rebuild.js";
 
 /**
@@ -101,6 +101,8 @@ export class SqliteStorage implements Storage {
   /** Whether a step of giving free pages back comes before the next group. */
   private isShrinkDue = false;
   private diskPollTimer: NodeJS.Timeout | undefined;
+  private readonly getTimer = new ReadTimer();
+  private readonly scanTimer = new ReadTimer();
 
   /** Without a `store`, a rebuild does nothing, and the free room is not measured. */
   constructor(
@@ -137,13 +139,10 @@ export class SqliteStorage implements Storage {
     order?: ScanOrder,
   ): Row[] {
     assert(Number.isSafeInteger(rowsMax) && rowsMax >= 0, "a scan needs a limit of rows");
-    const startedMs = performance.now();
+    this.scanTimer.start();
     const rows = this.engine.scan(from, to, rowsMax, bytesMax, order);
     const bytes = rows.reduce((sum, { value }) => sum + value.length, 0);
-    this.ahead.onScan(
-      order === "descending" ? to : from,
-      diskWaitMs(performance.now() - startedMs, rows.length, bytes),
-    );
+    this.ahead.onScan(order === "descending" ? to : from, this.scanTimer.stop(rows.length, bytes));
     return rows;
   }
 
@@ -228,9 +227,9 @@ export class SqliteStorage implements Storage {
   }
 
   private read(key: Uint8Array, isPending: boolean): Uint8Array | undefined {
-    const startedMs = performance.now();
+    this.getTimer.start();
     const value = this.engine.read(key, isPending);
-    this.ahead.onGet(key, diskWaitMs(performance.now() - startedMs, 1, value?.length ?? 0));
+    this.ahead.onGet(key, this.getTimer.stop(1, value?.length ?? 0));
     return value;
   }
 

@@ -6,7 +6,7 @@
  * that a thread does or fails to do can change an answer.
  *
  * The way through a thread costs more than a cached read. So it is taken only while reads are found to wait for the disk,
- * and never for keys that were read lately. Threads start when they are needed, and end when reads are quick again.
+ * and never for keys that were read lately. Threads start one at a time, get no work while reads are quick, and then end.
  */
 import type { Worker } from "node:worker_threads";
 import type { Log, Meter, Read } from "../../../core/ports.js";
@@ -131,11 +131,12 @@ export class ReadAhead {
       const jobs = queue.splice(0);
       setImmediate(() => finish(jobs));
     }
+    const keepsThreads = (this.gets.wereLongLately || this.scans.wereLongLately) && !this.isPaused;
     let isStarting = false;
     for (const thread of threads) {
       if (thread.jobs === undefined) isStarting = true;
       else if (thread.jobs.length > 0) continue;
-      else if (!this.isSlow()) this.dismiss(thread);
+      else if (!keepsThreads) this.dismiss(thread);
       else if (queue.length > 0) this.order(thread);
     }
     if (queue.length > 0 && !isStarting && threads.size < this.threadsMax) this.start();

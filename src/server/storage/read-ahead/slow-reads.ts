@@ -3,24 +3,6 @@
  * taken, and by which keys were read lately. A wrong guess only costs time: see read-ahead.ts.
  */
 
-/** What a cached read takes at most: for itself, for each row, and for each byte. */
-const QUICK_MS = 0.25;
-const ROW_MS = 0.02;
-const BYTE_MS = 2e-6;
-
-let blocksRead = 0;
-
-/**
- * How long a read has waited for the disk. On a busy machine any read may be slow, so it counts only if the kernel says
- * that this process has read from a disk since the last slow one.
- */
-export function diskWaitMs(tookMs: number, rows: number, bytes: number): number {
-  if (tookMs < QUICK_MS + rows * ROW_MS + bytes * BYTE_MS) return 0;
-  const before = blocksRead;
-  blocksRead = process.resourceUsage().fsRead;
-  return blocksRead === before ? 0 : tookMs;
-}
-
 /** Reads and their waits count half as much after this time. */
 const HALF_LIFE_MS = 250;
 /** Waits that add up to less than this are not worth a thread. */
@@ -30,20 +12,25 @@ const WAITED_MS_MIN = 10;
  * machine with a local SSD, threads would halve the reads a second.
  */
 const AVERAGE_MS_MIN = 1;
-/** Waits count as long for this time, so that threads do not come and go. */
+/** Threads get no more reads once at least so many have waited less than this on average. */
+const SHORT = { readsMin: 64, averageMs: AVERAGE_MS_MIN / 2 };
+/** Threads stay for this time after the last long waits, so that they do not come and go. */
 const HOLD_MS = 10_000;
 
 /** Whether one kind of read waits for the disk so long that reading ahead pays. */
 export class DiskWaits {
+  /** Whether reads are to go through threads. */
+  areLong = false;
   private lastMs = 0;
   private reads = 0;
   private waitedMs = 0;
   private hold: NodeJS.Timeout | undefined;
 
-  /** `onShort` is called when the waits are no longer long. */
+  /** `onShort` is called when threads are no longer worth keeping. */
   constructor(private readonly onShort: () => void) {}
 
-  get areLong(): boolean {
+  /** Whether threads are worth keeping. */
+  get wereLongLately(): boolean {
     return this.hold !== undefined;
   }
 
@@ -53,10 +40,13 @@ export class DiskWaits {
     this.lastMs = nowMs;
     this.reads = this.reads * kept + reads;
     this.waitedMs = this.waitedMs * kept + waitedMs;
+    if (this.reads >= SHORT.readsMin && this.waitedMs < this.reads * SHORT.averageMs) this.areLong = false;
     if (waitedMs === 0 || this.waitedMs < Math.max(WAITED_MS_MIN, this.reads * AVERAGE_MS_MIN)) return;
+    this.areLong = true;
     this.hold?.refresh();
     this.hold ??= setTimeout(() => {
       this.hold = undefined;
+      this.areLong = false;
       this.onShort();
     }, HOLD_MS).unref();
   }

@@ -7,7 +7,7 @@ import { assert } from "../../../util/assert.js";
 import { connectReader } from "../open.js";
 import { Table } from "../table.js";
 import { throughGate } from "./gate.js";
-import { diskWaitMs } from "./slow-reads.js";
+import { ReadTimer } from "./read-timer.js";
 
 export interface ThreadData {
   readonly file: string;
@@ -38,15 +38,16 @@ const { file, gate } = workerData as ThreadData;
 const connection = connectReader(file);
 connection.pragma(`cache_size = -${CACHE_KIB}`);
 const table = new Table(connection);
+const timer = new ReadTimer();
 
 function get(key: string): number {
-  const startedMs = performance.now();
+  timer.start();
   const bytes = table.get(Buffer.from(key, "latin1"))?.length ?? 0;
-  return diskWaitMs(performance.now() - startedMs, 1, bytes);
+  return timer.stop(1, bytes);
 }
 
 function scan({ from, to, rowsMax, bytesMax, order }: ThreadScan): number {
-  const startedMs = performance.now();
+  timer.start();
   let end: Uint8Array = Buffer.from(to, "latin1");
   let position = Buffer.from(from, "latin1");
   let count = 0;
@@ -62,7 +63,7 @@ function scan({ from, to, rowsMax, bytesMax, order }: ThreadScan): number {
     count += rows.length;
     for (const { value } of rows) bytes += value.length;
   }
-  return diskWaitMs(performance.now() - startedMs, count, bytes);
+  return timer.stop(count, bytes);
 }
 
 function waitOf(read: ThreadRead): number {
