@@ -1,4 +1,6 @@
-/** A client sends the same parameters with request after request, so the routes of single keys parse them once. */
+/**
+ * A client sends the same parameters with request after request, so the routes of single keys parse them once.
+ */
 import type { BucketConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { Problem } from "./problem.js";
