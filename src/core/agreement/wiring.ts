@@ -8,6 +8,7 @@ import { AgreedCells } from "./agreed-cells.js";
 import { AGREEMENT, proposeRead, settle } from "./agreement.js";
 import { AgreementJoin } from "./agreement-join.js";
 import { AgreementUpkeep } from "./agreement-upkeep.js";
+import { consensusPartsOf } from "./consensus-parts.js";
 import { expiryRefusalFor } from "./expire.js";
 import { ExpirySweep } from "./expiry-sweep.js";
 import { withLateMerges } from "./late-merges.js";
@@ -46,7 +47,7 @@ export function agreementHooksOf({ world, memberAbilities }: NodeBasics): Agreem
 export function openAgreement(core: DynamoCore, { backupHold }: AgreementHooks): AgreementParts {
   const { world, limits, ring, jobs, others, isAlive, hasAgreedBuckets, incarnation, local, network } = core;
   const { hybridClock, readiness, acceptorStatus } = incarnation;
-  const { single } = core.coordinators;
+  const single = consensusPartsOf(core);
   const agreedCells = new AgreedCells({ ...single, call: withLateMerges(single), random: world.random });
   const background = {
     ...world,
