@@ -6,6 +6,7 @@
 import { AgreedCells } from "../core/agreement/agreed-cells.js";
 import { AGREEMENT, settle } from "../core/agreement/agreement.js";
 import { AgreementJoin } from "../core/agreement/agreement-join.js";
+import { AnswerTimes } from "../core/agreement/answer-times.js";
 import { BackupHold } from "../core/agreement/transactions/backup-hold.js";
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
 import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
@@ -141,7 +142,7 @@ export class WalkNode {
       backupHold: new BackupHold(clock),
       completing: new Set(),
     } as unknown as CoordinatorParts;
-    this.cells = new AgreedCells({ ...this.parts, random: walk.random });
+    this.cells = this.newCells();
     const joinParts = {
       clock: { ...clock, after: () => () => {} },
       limits: LIMITS,
@@ -166,6 +167,11 @@ export class WalkNode {
       },
     };
     this.join = new AgreementJoin(joinParts as never, others, () => actor, YES);
+  }
+
+  private newCells(): AgreedCells {
+    const { parts, walk } = this;
+    return new AgreedCells({ ...parts, random: walk.random, answerTimes: new AnswerTimes() });
   }
 
   /** What stands in for the ages of entries, by this node's clock. */

@@ -36,6 +36,7 @@ import type { AgreementAnswer, AgreementReply, AgreementStatus, ProposeReply } f
 import type { Refused } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
 import { confirmed, type JudgedBatch, judgeAll, type QueuedRequest, type RequestOutcome } from "./agreed-change.js";
+import type { AnswerTimes } from "./answer-times.js";
 import { outlineOf } from "./transactions/transaction-change.js";
 
 type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | "writeOwnerSetsOf">;
@@ -67,6 +68,7 @@ export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
   readonly entryAges: Pick<EntryAges, "nowUs" | "isClockOff">;
   /** Whether a node is connected and understands these messages. */
   readonly canAgree: (node: NodeId) => boolean;
+  readonly answerTimes: AnswerTimes;
 }
 
 /** What a proposer knows after a change, for its next one: the owners have promised this ballot. */
@@ -84,6 +86,8 @@ export interface PromisedBallot {
 const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
 /** The first wait after a refused ballot; it grows with each try. */
 const PAUSE_MS = 4;
+/** Slow owners get so many times the usual wait, or half of the requests' time. The rest is kept for another try. */
+const SLOW_WAITS = 5;
 const CLOCK_OFF = "a replica whose clock is off cannot tell whether the key has expired";
 
 export class Proposer {
@@ -254,7 +258,7 @@ export class Proposer {
     onMajority: OnMajority,
     onOutbidByAll: () => void,
   ): void {
-    const { ring, stepOf, canAgree } = this.parts;
+    const { ring, stepOf, canAgree, clock, answerTimes } = this.parts;
     const { step } = this.acceptors;
     if (ring.step !== step) {
       onOutbidByAll();
@@ -273,8 +277,10 @@ export class Proposer {
       for (const node of owners) if (!possible.has(node)) this.reasons.set(node, "is not connected");
       return this.isSent ? this.pause() : this.fail();
     }
+    const askedMs = clock.nowMs();
     for (const node of asked) {
       ask(node, (reply) => {
+        if (reply?.kind === "agreement-reply") answerTimes.note(node, clock.nowMs() - askedMs);
         if (round !== this.round || this.isOver) return;
         const answer = answerIn(reply);
         if (answer?.status === "ok") {
@@ -298,9 +304,20 @@ export class Proposer {
         else this.pause();
       });
     }
-    this.after(this.parts.limits.mintRepeatAfterMs * Math.max(1, this.tries), () => {
-      if (round === this.round && !this.isOver) this.tryAgain();
-    });
+    this.watchRound(round, () => [...possible].filter((node) => !agreeing.has(node)));
+  }
+
+  /** Begins again when the answers of the `awaited` owners are overdue. */
+  private watchRound(round: number, awaited: () => readonly NodeId[]): void {
+    const { limits, answerTimes } = this.parts;
+    const usualMs = limits.mintRepeatAfterMs * Math.max(1, this.tries);
+    const look = (waitedMs: number): void => {
+      if (round !== this.round || this.isOver) return;
+      const longestMs = Math.max(SLOW_WAITS * usualMs, (waitedMs + this.remainingMs) / 2);
+      if (waitedMs >= Math.min(longestMs, answerTimes.overdueAfterMs(awaited()))) this.tryAgain();
+      else this.after(usualMs, () => look(waitedMs + usualMs));
+    };
+    this.after(usualMs, () => look(usualMs));
   }
 
   private noteHigherBallot(above: Stamp | undefined): void {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { AgreedCells } from "../../../src/core/agreement/agreed-cells.js";
+import { AnswerTimes } from "../../../src/core/agreement/answer-times.js";
 import { withLateMerges } from "../../../src/core/agreement/late-merges.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
@@ -68,6 +69,7 @@ beforeEach(() => {
     canAgree: () => true,
     ring: { step: 1, topology, partitions: 1, writeOwnerSetsOf: () => [OWNERS] },
     stepOf: () => 1,
+    answerTimes: new AnswerTimes(),
     later,
   });
 });

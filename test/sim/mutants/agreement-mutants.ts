@@ -172,4 +172,11 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     walk: "agreement",
     edits: [{ file: ACCEPTOR, find: "if (compareStamps(ballot, limit) < 0)", replace: "if (false)" }],
   },
+  {
+    name: "slow-rounds-begin-again",
+    defect: "a proposer gives up a round after a fixed time",
+    walk: "agreement",
+    killedBy: ["core/agreement/rounds.test", "a slow round is waited for"],
+    edits: [{ file: PROPOSAL, find: "answerTimes.overdueAfterMs(awaited())", replace: "0" }],
+  },
 ];
