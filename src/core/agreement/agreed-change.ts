@@ -12,6 +12,7 @@ import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import { holds, type Judgement, type JudgingContext, OLD_IDS_MAX, UNTOUCHED, written } from "./agreed-rules.js";
 import { expireIfDue } from "./expire.js";
+import { restamped } from "./restamp.js";
 import { judgeStep, keptCalls } from "./transactions/transaction-change.js";
 
 /** A request that waits for its outcome. */
@@ -88,13 +89,26 @@ function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, mome
   const changesNothing = fence <= (current?.fence ?? 0) && id === undefined;
   if (op.kind === "delete" && (isKept || (isGone && changesNothing))) return same("done");
   // The time alone is the fencing token, so two versions never share it.
-  if (version.timeUs <= present.timeUs) return same("overtaken");
+  if (version.timeUs <= present.timeUs)
+    return judgeRestamped(current ?? UNTOUCHED, request, moment) ?? same("overtaken");
   const state = {
     ...written(current ?? UNTOUCHED, op, version, fence),
     stamp: moment.ballot,
     known: knownAfter(current, request, moment),
   };
   return { kind: "next", state: state.calls === undefined ? state : { ...state, calls: keptCalls(state, moment) } };
+}
+
+/** Judges an overtaken change with a new version, if it may get one. */
+function judgeRestamped(
+  current: Agreed,
+  request: Omit<Propose, "kind">,
+  moment: JudgingContext,
+): Judgement | undefined {
+  const version = restamped(current, request, moment);
+  if (version === undefined) return undefined;
+  const verdict = judge(current, { ...request, version }, moment);
+  return verdict.kind === "next" ? { ...verdict, answer: { status: "done", version } } : verdict;
 }
 
 function knownAfter(current: Agreed | undefined, { id, version }: Omit<Propose, "kind">, moment: JudgingContext) {

@@ -40,6 +40,11 @@ export interface JudgingContext {
  */
 export const OLD_IDS_MAX = 100;
 
+/** For how long after a single write its id must be found. */
+export function idNeededMs({ requestDeadlineMsMax, idKeptMs }: Limits): number {
+  return Math.min(requestDeadlineMsMax, idKeptMs);
+}
+
 /** A cell that never had a state. */
 export const UNTOUCHED: Agreed = { ...NOTHING, stamp: NO_VERSION, version: NO_VERSION, fence: 0, known: NO_CHANGES };
 

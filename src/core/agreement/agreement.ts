@@ -42,6 +42,7 @@ import type { AgreedCells } from "./agreed-cells.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
 import { ForwardedProposal, type ProposalEnd, READING, withAbleOwners } from "./forwarded-proposal.js";
 import { acceptorsOf, answerIn, latestOf, reasonOf } from "./proposer.js";
+import { idFromVersion } from "./restamp.js";
 import { finish, SlotWaiter } from "./transactions/transaction-finish.js";
 
 /** Reads a cell as its proposer. That decides a state which is only accepted, and the expiry of a value that is due. */
@@ -270,7 +271,7 @@ class AgreedWrite {
     private readonly parts: CoordinatorParts,
     private readonly request: WriteRequest,
     private readonly place: RowLocation,
-    private readonly wanted: AgreedRequest,
+    private wanted: AgreedRequest,
     private readonly done: (outcome: WriteOutcome) => void,
   ) {
     this.time = new RequestTime(parts.clock, request.deadlineMs);
@@ -309,6 +310,7 @@ class AgreedWrite {
       new ForwardedProposal(this.parts, this.place, order, (end, calls) => {
         if ("failure" in end) this.done({ ok: false, failure: end.failure });
         else if (end.status === "locked" && end.state?.slot !== undefined) this.waitFor(end.state.slot, version);
+        else if (end.status === "overtaken") this.onOvertaken(version, end.state?.version ?? NO_VERSION);
         else this.onDecided(end, calls);
       }).begin();
     });
@@ -324,15 +326,18 @@ class AgreedWrite {
     });
   }
 
+  private onOvertaken(version: Stamp, present: Stamp): void {
+    this.parts.hybridClock.observe(present);
+    if (this.tries >= VERSIONS_MAX) return this.fail("timeout", "others changed this key all the time", false);
+    // With an id, the proposer can give the write a new version itself.
+    this.wanted = { ...this.wanted, id: this.wanted.id ?? idFromVersion(version) };
+    this.send(present.timeUs);
+  }
+
   private onDecided(end: Exclude<ProposalEnd, { failure: Failure }>, calls: ReplicaCalls): void {
     const { status, state, version = NO_VERSION } = end;
     const present = state?.version ?? NO_VERSION;
     if (status === "done") return this.done({ ok: true, context: contextOf(version), replicas: calls.report() });
-    if (status === "overtaken") {
-      this.parts.hybridClock.observe(present);
-      if (this.tries >= VERSIONS_MAX) return this.fail("timeout", "others changed this key all the time", false);
-      return this.send(present.timeUs);
-    }
     const kind = status === "id-reused" || status === "fenced" ? status : "unmet";
     const detail = kind === "unmet" ? unmetText(this.wanted.condition, state) : REFUSAL_DETAILS[kind];
     const failure = failureBeforeSending(kind, this.request.level, detail);

@@ -431,7 +431,9 @@ function stateForReply(
 function isMade({ request }: QueuedRequest, answer: RequestOutcome | undefined): boolean {
   // Most steps of transactions make no version, so each counts as a change.
   if (request.step !== undefined) return true;
-  return request.op !== undefined && answer?.status === "done" && compareStamps(answer.version, request.version) === 0;
+  if (request.op === undefined || answer?.status !== "done") return false;
+  // A change with an id may have got another version: see restamp.ts.
+  return request.id !== undefined || compareStamps(answer.version, request.version) === 0;
 }
 
 function allOf(sets: Acceptors["acceptSets"]): readonly NodeId[] {

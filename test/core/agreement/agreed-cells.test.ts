@@ -231,6 +231,16 @@ test("a second attempt that finds a later version knows only the changes with an
   );
 });
 
+test("a write that was sent with a new version may have been made", () => {
+  put("a", 20);
+  answer({});
+  answer({});
+  const overtaken = put("b", 10, { id: idOf(1) });
+  settled();
+  passUntil(500);
+  assert.deepEqual([overtaken.reply?.status, overtaken.reply?.mayHaveApplied], ["timeout", true]);
+});
+
 test("each request is answered at its own deadline, and the others go on", () => {
   const short = put("a", 10, { timeoutMs: 5 });
   const long = put("b", 20);

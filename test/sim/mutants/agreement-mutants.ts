@@ -9,6 +9,7 @@ const PROPOSAL = "core/agreement/proposer.js";
 const JUDGE = "core/agreement/agreed-change.js";
 const ACCEPTOR = "core/replica/acceptor.js";
 const COORDINATOR = "core/agreement/agreement.js";
+const RESTAMP = "core/agreement/restamp.js";
 const JOIN = "core/agreement/agreement-join.js";
 
 export const AGREEMENT_MUTANTS: readonly Mutant[] = [
@@ -178,5 +179,47 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     walk: "agreement",
     killedBy: ["core/agreement/rounds.test", "a slow round is waited for"],
     edits: [{ file: PROPOSAL, find: "answerTimes.overdueAfterMs(awaited())", replace: "0" }],
+  },
+  {
+    name: "old-write-is-restamped",
+    defect: "a write gets a new version though its id may have expired",
+    walk: "agreement",
+    killedBy: ["core/agreement/restamp.test", "may be forgotten"],
+    edits: [{ file: RESTAMP, find: "isYoung && ", replace: "" }],
+  },
+  {
+    name: "displaced-write-is-restamped",
+    defect: "a write gets a new version though later ids may have displaced its own",
+    walk: "agreement",
+    killedBy: ["core/agreement/restamp.test", "may be forgotten"],
+    edits: [{ file: RESTAMP, find: " && known.count < limits.keptIdsMax", replace: "" }],
+  },
+  {
+    name: "abandoned-write-is-restamped",
+    defect: "a write gets a new version after its sender has given up",
+    walk: "agreement",
+    killedBy: ["core/agreement/restamp.test", "has given up"],
+    edits: [{ file: RESTAMP, find: "ageMs >= timeoutMs", replace: "false" }],
+  },
+  {
+    name: "restamp-keeps-actor",
+    defect: "a new version may equal the next one of the coordinator",
+    walk: "agreement",
+    killedBy: ["core/agreement/restamp.test", "no node could make it"],
+    edits: [{ file: RESTAMP, find: "new Reader(hash128(SEED, id.id)).u64()", replace: "version.actor" }],
+  },
+  {
+    name: "restamped-is-not-sent",
+    defect: "a write that was sent with a new version is reported as not made",
+    walk: "agreement",
+    killedBy: ["core/agreement/agreed-cells.test", "sent with a new version"],
+    edits: [{ file: PROPOSAL, find: "request.id !== undefined || ", replace: "" }],
+  },
+  {
+    name: "write-without-id-starves",
+    defect: "an overtaken write without an id is overtaken again and again",
+    walk: "agreement",
+    killedBy: ["core/agreement/rounds.test", "does not starve"],
+    edits: [{ file: COORDINATOR, find: " ?? idFromVersion(version)", replace: "" }],
   },
 ];
