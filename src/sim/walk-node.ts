@@ -7,6 +7,7 @@ import { AgreedCells } from "../core/agreement/agreed-cells.js";
 import { AGREEMENT, settle } from "../core/agreement/agreement.js";
 import { AgreementJoin } from "../core/agreement/agreement-join.js";
 import { AnswerTimes } from "../core/agreement/answer-times.js";
+import { GatheredRounds } from "../core/agreement/gathered-rounds.js";
 import { BackupHold } from "../core/agreement/transactions/backup-hold.js";
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
 import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
@@ -171,7 +172,12 @@ export class WalkNode {
 
   private newCells(): AgreedCells {
     const { parts, walk } = this;
-    return new AgreedCells({ ...parts, random: walk.random, answerTimes: new AnswerTimes() });
+    const after = (_delayMs: number, send: () => void): Cancel => {
+      walk.later(() => this.isRunning && send());
+      return () => {};
+    };
+    const { call } = new GatheredRounds({ ...parts, clock: { after }, shortensReplies: YES });
+    return new AgreedCells({ ...parts, call, random: walk.random, answerTimes: new AnswerTimes() });
   }
 
   /** What stands in for the ages of entries, by this node's clock. */

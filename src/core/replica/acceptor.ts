@@ -50,6 +50,8 @@ const COPY_FORMAT = 2;
 /** Where the accepted state begins in an agreement: behind the format and the promised ballot. */
 export const ACCEPTED_OFFSET = 17;
 const LAST_ACTOR = 2n ** 64n - 1n;
+/** The most bytes of states in a reply with several answers. */
+const REPLY_BYTES_MAX = 256 * 1024;
 
 /** The storage keys of all agreements; `to` is the first key behind them. */
 export const ALL_AGREEMENTS = { from: Uint8Array.of(SPACE.agreements), to: Uint8Array.of(SPACE.agreements + 1) };
@@ -110,8 +112,19 @@ export class Acceptor {
     for (const key of keys) this.notePromise(this.readOrNothing(rowOfAgreementKey(key)).promised);
   }
 
+  /** Answers for the first row, and for as many further ones as fit into the reply. For the others it promises nothing. */
   prepare({ rows }: Prepare, onDone: (answers: AgreementAnswer[]) => void): void {
-    each(rows, (asked, onAnswer) => this.answer(asked.row, onAnswer, () => this.prepareRow(asked, onAnswer)), onDone);
+    let bytes = 0;
+    const prepareOne = (asked: PreparedRow, onAnswer: (answer: AgreementAnswer | undefined) => void) => {
+      if (bytes > REPLY_BYTES_MAX) return onAnswer(undefined);
+      this.answer(asked.row, onAnswer, () => {
+        const present = this.present(asked.row, asked.ballot === undefined ? "durable" : "latest");
+        bytes += present.state?.length ?? 0;
+        if (bytes > REPLY_BYTES_MAX && asked !== rows[0]) onAnswer(undefined);
+        else this.prepareRow(asked, present, onAnswer);
+      });
+    };
+    each(rows, prepareOne, (answers) => onDone(answers.filter((answer) => answer !== undefined)));
   }
 
   accept({ proposals }: Accept, onDone: (answers: AgreementAnswer[]) => void): void {
@@ -202,10 +215,9 @@ export class Acceptor {
     return stamp.timeUs <= this.floorUs && this.recordOf(row, "latest") === undefined;
   }
 
-  private prepareRow({ row, ballot }: PreparedRow, onAnswer: OnAnswer): void {
-    if (ballot === undefined) return onAnswer(this.present(row, "durable"));
+  private prepareRow({ row, ballot }: PreparedRow, present: AgreementAnswer, onAnswer: OnAnswer): void {
+    if (ballot === undefined) return onAnswer(present);
     const before = this.read(row, "latest");
-    const present = this.present(row, "latest");
     const limit = later(later(before.promised, stampIn(present)), this.floor.stamp);
     if (compareStamps(ballot, limit) <= 0) return onAnswer(behind(limit));
     if (this.isTooFarAhead(ballot, limit)) return onAnswer(failed("clock-skew"));

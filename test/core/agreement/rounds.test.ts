@@ -1,8 +1,11 @@
 /** How many rounds and messages agreed writes take, also between distant nodes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import type { Topology } from "../../../src/core/ring/topology.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
+import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { BusyCluster, HOT, idOf } from "./busy-cluster.js";
 import { kindOf, putOf, QUORUM } from "./transactions/transaction-cluster.js";
 
@@ -32,4 +35,45 @@ test("a put through a distant node does not starve, with an id or without", () =
     ),
   );
   assert.deepEqual(proposals, [1, 2]);
+});
+
+const KEYS = [..."abcdefghij"];
+
+test("the keys of a transaction share their messages, but for reads at an earlier release", () => {
+  const cluster = new BusyCluster({ partitions: 1 });
+  const [node] = cluster.owners;
+  const commit = () => assert.ok(cluster.transact(node, { writes: KEYS.map((key) => putOf(key, key)) }).ok);
+  const read = () => assert.deepEqual(cluster.values(node, KEYS), KEYS);
+  assert.ok(countOf(cluster.messagesOf(commit), "accept") <= 6);
+  cluster.run(100);
+  assert.ok(countOf(cluster.messagesOf(read), "prepare") <= 4);
+  for (const id of cluster.ids) cluster.network.lacking.set(id, ["gathered-rounds"]);
+  assert.ok(countOf(cluster.messagesOf(read), "prepare") >= KEYS.length);
+});
+
+test("large values do not share a reply", () => {
+  const cluster = new BusyCluster();
+  const keys = KEYS.slice(0, 4);
+  for (const key of keys) assert.ok(cluster.put("n1", key, key.repeat(150_000)).ok);
+  const read = () =>
+    assert.deepEqual(
+      cluster.values("n1", keys).map((value) => value?.[0]),
+      keys,
+    );
+  assert.ok(cluster.messagesOf(read).every((reply) => reply.kind !== "agreement-reply" || reply.answers.length === 1));
+});
+
+test("a round that waits for its message while the topology changes begins again", () => {
+  const cluster = new BusyCluster({ nodes: 4, spares: 1 });
+  const [node] = cluster.owners;
+  const [next] = topologiesOfChange(cluster.config, cluster.topology, { members: cluster.ids });
+  assert.ok(cluster.put(node, HOT, "1").ok);
+  const messages = cluster.messagesOf(() => {
+    const outcome = cluster.outcomeOf<WriteOutcome>((done) => {
+      cluster.member(node).write({ ...putOf(HOT, "2"), ...QUORUM, context: EMPTY_CONTEXT }, done);
+      cluster.follow(next as Topology);
+    });
+    assert.equal(kindOf(outcome), "ok");
+  });
+  assert.equal(messages.find(({ kind }) => kind === "prepare" || kind === "accept")?.kind, "prepare");
 });

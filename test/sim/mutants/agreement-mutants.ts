@@ -10,6 +10,7 @@ const JUDGE = "core/agreement/agreed-change.js";
 const ACCEPTOR = "core/replica/acceptor.js";
 const COORDINATOR = "core/agreement/agreement.js";
 const RESTAMP = "core/agreement/restamp.js";
+const GATHER = "core/agreement/gathered-rounds.js";
 const JOIN = "core/agreement/agreement-join.js";
 
 export const AGREEMENT_MUTANTS: readonly Mutant[] = [
@@ -48,7 +49,7 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ACCEPTOR,
-        find: 'return onAnswer(this.present(row, "durable"));',
+        find: "return onAnswer(present);",
         replace: 'return onAnswer({ ...OK, state: this.rowState(row, "durable").state, isDecided: true });',
       },
     ],
@@ -221,5 +222,26 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     walk: "agreement",
     killedBy: ["core/agreement/rounds.test", "does not starve"],
     edits: [{ file: COORDINATOR, find: " ?? idFromVersion(version)", replace: "" }],
+  },
+  {
+    name: "gathered-into-next-step",
+    defect: "a round leaves in a later step of the topology than that of its owners",
+    walk: "agreement",
+    killedBy: ["core/agreement/rounds.test", "while the topology changes"],
+    edits: [{ file: GATHER, find: "step !== ring.step", replace: "false" }],
+  },
+  {
+    name: "gathered-for-old-nodes",
+    defect: "a node whose reply could be too large is asked about several cells",
+    walk: "agreement",
+    killedBy: ["core/agreement/rounds.test", "share their messages"],
+    edits: [{ file: GATHER, find: "this.parts.shortensReplies(to)", replace: "true" }],
+  },
+  {
+    name: "reply-without-bound",
+    defect: "an owner puts any number of large states into one reply",
+    walk: "agreement",
+    killedBy: ["core/agreement/rounds.test", "do not share a reply"],
+    edits: [{ file: ACCEPTOR, find: "256 * 1024", replace: "Infinity" }],
   },
 ];

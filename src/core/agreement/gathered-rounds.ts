@@ -1,0 +1,117 @@
+/**
+ * Lets the rounds of many cells share their messages: one `prepare` and one `accept` for each owner and pass of the event
+ * loop. An acceptor answers each item by itself, so to Paxos this is no more than a delay.
+ */
+
+import type { Limits } from "../config/limits.js";
+import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import type { Clock, NodeId } from "../ports.js";
+import type { Accept, AgreementReply, Prepare, PreparedRow, Proposal } from "../rpc/agreement-messages.js";
+import type { Refused, Request } from "../rpc/messages.js";
+import type { Call } from "../rpc/rpc.js";
+
+/** With so many bytes of rows and states, a message still takes the lane of small ones (rpc/lanes.ts). */
+const MESSAGE_BYTES_MAX = 56 * 1024;
+const WRONG_LAYOUT: Refused = { kind: "refused", reason: "wrong-layout" };
+
+interface GatheringParts extends Pick<CoordinatorParts, "call" | "stepOf"> {
+  readonly clock: Pick<Clock, "after">;
+  readonly limits: Pick<Limits, "gatherItemsMax">;
+  readonly ring: { readonly step: number };
+  /** Whether a node leaves out the answers to a `prepare` that would make its reply too large. */
+  readonly shortensReplies: (node: NodeId) => boolean;
+}
+
+/** The call of one round, which is about one cell. */
+interface Item {
+  readonly request: Prepare | Accept;
+  readonly timeoutMs: number;
+  readonly onReply: (reply: AgreementReply | Refused | undefined) => void;
+}
+
+interface Gathered {
+  readonly to: NodeId;
+  /** Reads have messages of their own, so that they never wait for a sync. */
+  readonly purpose: "read" | "promise" | "accept";
+  /** The step of the topology in which the owner was chosen. */
+  readonly step: number;
+  readonly items: Item[];
+  bytes: number;
+}
+
+/** Its `call` and `stepOf` take the place of those in its parts. */
+export class GatheredRounds {
+  private readonly waiting: Gathered[] = [];
+  private isRefusing = false;
+
+  constructor(private readonly parts: GatheringParts) {}
+
+  readonly call: Call = (to, request, timeoutMs, onReply) => {
+    const asked: Request = request;
+    const isGathered = asked.kind === "accept" || (asked.kind === "prepare" && this.parts.shortensReplies(to));
+    if (!isGathered) return this.parts.call(to, request, timeoutMs, onReply);
+    this.add(to, { request: asked, timeoutMs, onReply: onReply as Item["onReply"] });
+    return ignore;
+  };
+
+  /** A refusal from here counts as a reply from this node's new step, so that its caller begins again. */
+  readonly stepOf = (node: NodeId): number => (this.isRefusing ? this.parts.ring.step : this.parts.stepOf(node));
+
+  private add(to: NodeId, item: Item): void {
+    const { clock, limits, ring } = this.parts;
+    if (this.waiting.length === 0) clock.after(0, () => this.sendAll());
+    const cell = cellOf(item);
+    const purpose = "state" in cell ? "accept" : cell.ballot === undefined ? "read" : "promise";
+    const bytes = cell.row.length + ("state" in cell ? cell.state.length : 0);
+    const last = this.waiting.findLast((each) => each.to === to && each.purpose === purpose);
+    if (
+      last?.step === ring.step &&
+      last.items.length < limits.gatherItemsMax &&
+      last.bytes + bytes <= MESSAGE_BYTES_MAX
+    ) {
+      last.items.push(item);
+      last.bytes += bytes;
+    } else this.waiting.push({ to, purpose, step: ring.step, items: [item], bytes });
+  }
+
+  private sendAll(): void {
+    for (const { to, step, items } of this.waiting.splice(0)) this.send(to, step, items);
+  }
+
+  private send(to: NodeId, step: number, items: readonly Item[]): void {
+    const { call, ring } = this.parts;
+    // A frame carries the step in which it leaves, so the owner could not tell that these rounds are outdated.
+    if (step !== ring.step) return this.refuse(items);
+    const first = items[0] as Item;
+    if (items.length === 1) {
+      call<"prepare" | "accept">(to, first.request, first.timeoutMs, first.onReply);
+      return;
+    }
+    const cells = items.map(cellOf);
+    const request: Prepare | Accept =
+      first.request.kind === "prepare"
+        ? { kind: "prepare", rows: cells as PreparedRow[] }
+        : { kind: "accept", proposals: cells as Proposal[] };
+    // Each round watches its own deadline.
+    const timeoutMs = items.reduce((longestMs, item) => Math.max(longestMs, item.timeoutMs), 0);
+    call<"prepare" | "accept">(to, request, timeoutMs, (reply) => {
+      for (const [index, item] of items.entries()) {
+        if (reply?.kind !== "agreement-reply") item.onReply(reply);
+        else if (index >= reply.answers.length) this.send(to, step, [item]);
+        else item.onReply({ kind: reply.kind, answers: reply.answers.slice(index, index + 1) });
+      }
+    });
+  }
+
+  private refuse(items: readonly Item[]): void {
+    this.isRefusing = true;
+    for (const { onReply } of items) onReply(WRONG_LAYOUT);
+    this.isRefusing = false;
+  }
+}
+
+function cellOf({ request }: Item): PreparedRow | Proposal {
+  return (request.kind === "prepare" ? request.rows[0] : request.proposals[0]) as PreparedRow | Proposal;
+}
+
+function ignore(): void {}
