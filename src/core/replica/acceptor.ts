@@ -13,7 +13,7 @@
  *
  * Promises are not deleted one by one. The *floor* of the store rises with time, and ballots below it are never taken. So
  * everything below the floor is worthless, and a deleted record cannot be a forgotten promise. To refuse more is always
- * safe.
+ * safe. For the same reason most promises of `prepare` need no record: see agreement-floor.ts.
  *
  * A store that may have forgotten a promise is not admitted: it takes no part until core/agreement/agreement-join.ts has
  * admitted it again.
@@ -35,11 +35,12 @@ import type {
   PreparedRow,
   Proposal,
 } from "../rpc/agreement-messages.js";
+import { Floor } from "./agreement-floor.js";
 import { isUnusable, unlessDamaged } from "./damage.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Replica } from "./replica.js";
-import { bucketOfRow, encodeRecord, ownKey, ownRecord, readOwnRecord, SPACE, stateOfRecord } from "./rows.js";
+import { bucketOfRow, encodeRecord, SPACE, stateOfRecord } from "./rows.js";
 
 const RECORD_FORMAT = 1;
 /**
@@ -49,7 +50,6 @@ const RECORD_FORMAT = 1;
 const COPY_FORMAT = 2;
 /** Where the accepted state begins in an agreement: behind the format and the promised ballot. */
 export const ACCEPTED_OFFSET = 17;
-const LAST_ACTOR = 2n ** 64n - 1n;
 /** The most bytes of states in a reply with several answers. */
 const REPLY_BYTES_MAX = 256 * 1024;
 
@@ -73,7 +73,7 @@ export interface AcceptorParts {
   readonly world: Pick<World, "storage" | "meter">;
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly replica: Pick<Replica, "isOwnAndReady" | "countsForWrites" | "hasRoomFor" | "onDamaged">;
-  readonly hybridClock: Pick<HybridClock, "observe" | "latestSaneUs">;
+  readonly hybridClock: Pick<HybridClock, "observe" | "nowMs" | "latestSaneUs">;
   readonly entryAges: Pick<EntryAges, "isClockOff" | "passedMs">;
   /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
   readonly isConfirmed: () => boolean;
@@ -90,11 +90,11 @@ type OnAnswer = (answer: AgreementAnswer) => void;
 
 export class Acceptor {
   private readonly floor: Floor;
-  /** The highest ballot in the records that this process has written or scanned. */
+  /** The highest ballot that this process has promised, or has scanned in a record. */
   private promisedUs = 0;
 
   constructor(private readonly parts: AcceptorParts) {
-    this.floor = new Floor(parts.world);
+    this.floor = new Floor(parts.world.storage, parts.hybridClock);
   }
 
   /** Ballots up to this time are refused, in microseconds since 1970. */
@@ -212,16 +212,26 @@ export class Acceptor {
 
   /** Whether this replica may delete a decided tombstone: nothing older can be accepted here any more. */
   mayForget(row: Uint8Array, stamp: Stamp): boolean {
+    if (this.floor.promiseFor(row) !== undefined) return false;
     return stamp.timeUs <= this.floorUs && this.recordOf(row, "latest") === undefined;
   }
 
   private prepareRow({ row, ballot }: PreparedRow, present: AgreementAnswer, onAnswer: OnAnswer): void {
     if (ballot === undefined) return onAnswer(present);
     const before = this.read(row, "latest");
-    const limit = later(later(before.promised, stampIn(present)), this.floor.stamp);
+    const limit = later(later(this.promisedFor(row, before), stampIn(present)), this.floor.stamp);
     if (compareStamps(ballot, limit) <= 0) return onAnswer(behind(limit));
     if (this.isTooFarAhead(ballot, limit)) return onAnswer(failed("clock-skew"));
-    this.commit([this.write(row, { ...before, promised: ballot })], () => present, onAnswer);
+    if (!this.floor.keepsPromise(row, ballot))
+      return this.commit([this.write(row, { ...before, promised: ballot })], () => present, onAnswer);
+    this.notePromise(ballot);
+    // A state that is only accepted counts as this owner's vote, so it must be durable.
+    if (present.isDecided) onAnswer(present);
+    else this.commit([], () => present, onAnswer);
+  }
+
+  private promisedFor(row: Uint8Array, { promised }: Agreement): Stamp {
+    return later(promised, this.floor.promiseFor(row) ?? NO_STAMP);
   }
 
   private acceptState({ row, state, next }: Proposal, onAnswer: OnAnswer): void {
@@ -234,7 +244,7 @@ export class Acceptor {
     const isRepeated = compareStamps(voted, ballot) === 0 || compareStamps(decided, ballot) === 0;
     // Nothing is new, but the first copy may not be durable yet.
     if (isRepeated) return this.commit([], () => OK, onAnswer);
-    const limit = later(later(before.promised, stampOf(before.accepted)), decided);
+    const limit = later(later(this.promisedFor(row, before), stampOf(before.accepted)), decided);
     if (compareStamps(ballot, limit) < 0) return onAnswer(behind(limit));
     if (ballot.timeUs <= this.floorUs) return onAnswer(behind(this.floor.stamp));
     if (this.isTooFarAhead(next ?? ballot, later(limit, this.floor.stamp))) return onAnswer(failed("clock-skew"));
@@ -245,7 +255,12 @@ export class Acceptor {
     if (needsRoom && !world.storage.claimRoom(state.length)) return onAnswer(failed("disk-full"));
     const promised = later(later(before.promised, ballot), next ?? NO_STAMP);
     this.parts.hybridClock.observe(ballot);
-    this.commit([this.write(row, { promised, state, accepted })], () => OK, onAnswer);
+    const inMemory = this.floor.promiseFor(row);
+    const onDurable = () => {
+      if (inMemory !== undefined) this.floor.onReplaced(row, inMemory);
+      return OK;
+    };
+    this.commit([this.write(row, { promised, state, accepted })], onDurable, onAnswer);
   }
 
   /**
@@ -264,6 +279,7 @@ export class Acceptor {
   private answer(row: Uint8Array, onAnswer: OnAnswer, take: () => void, role: Role = "isOwnAndReady"): void {
     const refusal = this.refusalFor(row, role);
     if (refusal !== undefined) return onAnswer(failed(refusal));
+    this.floor.recover();
     try {
       take();
     } catch (error) {
@@ -351,33 +367,6 @@ function finishesAttempt(next: Agreed, before: Agreed | undefined): boolean {
     compareStamps(next.version, before.version) !== 0 &&
     compareStamps(next.version, before.slot?.attempt ?? NO_STAMP) !== 0;
   return !isNewValue && (next.slot === undefined || next.slot.kind === before.slot?.kind);
-}
-
-const FLOOR_KEY = ownKey("agreement-floor");
-
-/** The time up to which ballots are refused. It is kept on disk, and never falls. */
-class Floor {
-  timeUs: number;
-
-  constructor({ storage }: Pick<World, "storage">) {
-    const bytes = readOwnRecord(storage, FLOOR_KEY);
-    this.timeUs = bytes === undefined ? 0 : new Reader(bytes).u53();
-  }
-
-  /** The last ballot of that time. */
-  get stamp(): Stamp {
-    return { timeUs: this.timeUs, actor: this.timeUs === 0 ? 0n : LAST_ACTOR };
-  }
-
-  raise(timeUs: number): readonly Write[] {
-    if (timeUs <= this.timeUs) return [];
-    this.timeUs = timeUs;
-    return this.record();
-  }
-
-  record(): readonly Write[] {
-    return [ownRecord(FLOOR_KEY, new Writer(8).u53(this.timeUs).finish())];
-  }
 }
 
 const OK: AgreementAnswer = { status: "ok", above: undefined, state: undefined, isDecided: false };

@@ -8,6 +8,7 @@ import { NO_CHANGES } from "../../../src/core/crdt/known-changes.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { Acceptor, ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
+import { FLOOR_KEY } from "../../../src/core/replica/agreement-floor.js";
 import { encodeRecord, encodeRow } from "../../../src/core/replica/rows.js";
 import type { AgreementAnswer } from "../../../src/core/rpc/agreement-messages.js";
 import { SimDisk } from "../../../src/sim/disk.js";
@@ -27,25 +28,34 @@ let isAdmitted: boolean;
 let written: (() => void)[];
 
 beforeEach(() => {
-  written = [];
   isAdmitted = true;
+  disk = new SimDisk();
+  start();
+});
+
+function restart(): void {
+  storage.crash("lost");
+  start();
+}
+
+function start(): void {
+  written = [];
   const after = (_delayMs: number, fn: () => void) => {
     written.push(fn);
     return () => {};
   };
-  disk = new SimDisk();
   storage = new SimStorage({ clock: { after }, disk, commitMs: 1 });
   acceptor = new Acceptor({
     world: { storage, meter: new SimMeter() },
     latticeOf: () => latticeNamed("agreed") as AnyLattice,
     replica: { isOwnAndReady: () => true, countsForWrites: () => true, hasRoomFor: () => true, onDamaged: () => {} },
-    hybridClock: { observe: () => {}, latestSaneUs: () => SANE_US },
+    hybridClock: { observe: () => {}, nowMs: () => 0, latestSaneUs: () => SANE_US },
     entryAges: { isClockOff: false, passedMs: 0 },
     isConfirmed: () => true,
     bucketRefusal: () => undefined,
     isAdmitted: () => isAdmitted,
   });
-});
+}
 
 function flush(): void {
   storage.release();
@@ -166,4 +176,48 @@ test("the ballots that an owner with a new disk may have promised are refused on
   join.onRequest("n2", { floorUs: 20, from: new Uint8Array(0) } as never, () => {});
   flush();
   assert.deepEqual([accept(at(20)), accept(at(21))], ["behind", "ok"]);
+});
+
+/** Whether a promise is given before the disk has written anything more. */
+function promisesAtOnce(ballot: Stamp): boolean {
+  let isPromised = false;
+  acceptor.prepare({ kind: "prepare", rows: [{ row: ROW, ballot }] }, ([answer]) => {
+    isPromised = answer?.status === "ok";
+  });
+  return isPromised;
+}
+
+const beginAccept = (stamp: Stamp): void =>
+  acceptor.accept({ kind: "accept", proposals: [{ row: ROW, state: stateOf(stamp), next: undefined }] }, () => {});
+
+test("a promise in memory needs a durable floor above it", () => {
+  disk.fail(1, "full");
+  prepare(at(5));
+  assert.equal(promisesAtOnce(at(10)), false);
+  restart();
+  prepare(at(20));
+  assert.deepEqual([promisesAtOnce(at(30)), promisesAtOnce(at(SANE_US))], [true, false]);
+});
+
+test("a promise in memory is kept, also after a restart, and if the floor is damaged", () => {
+  prepare(at(10));
+  assert.ok(promisesAtOnce(at(30)));
+  acceptor.raiseFloor(15, () => {});
+  assert.deepEqual([prepare(at(20)).status, accept(at(20)), acceptor.highestUs], ["behind", "behind", 30]);
+  restart();
+  assert.equal(accept(at(20)), "behind");
+  disk.flip(FLOOR_KEY, 3);
+  restart();
+  assert.equal(accept(at(20)), "behind");
+});
+
+test("a promise in memory outlasts a failed accept and an earlier one, whose vote it waits for", () => {
+  prepare(at(10));
+  prepare(at(20));
+  disk.fail(1, "full");
+  assert.deepEqual([accept(at(20)), accept(at(15))], ["disk-full", "behind"]);
+  beginAccept(at(20));
+  assert.equal(promisesAtOnce(at(40)), false);
+  flush();
+  assert.equal(accept(at(30)), "behind");
 });

@@ -11,6 +11,7 @@ const ACCEPTOR = "core/replica/acceptor.js";
 const COORDINATOR = "core/agreement/agreement.js";
 const RESTAMP = "core/agreement/restamp.js";
 const GATHER = "core/agreement/gathered-rounds.js";
+const FLOOR = "core/replica/agreement-floor.js";
 const JOIN = "core/agreement/agreement-join.js";
 
 export const AGREEMENT_MUTANTS: readonly Mutant[] = [
@@ -98,9 +99,9 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: ACCEPTOR,
-        find: "this.commit([this.write(row, { promised, state, accepted })], () => OK, onAnswer);",
+        find: "this.commit([this.write(row, { promised, state, accepted })], onDurable, onAnswer);",
         replace:
-          "this.commit([this.write(row, { promised, state, accepted }), { key: row, value: encodeRecord(row, state) }], () => OK, onAnswer);",
+          "this.commit([this.write(row, { promised, state, accepted }), { key: row, value: encodeRecord(row, state) }], onDurable, onAnswer);",
       },
     ],
   },
@@ -243,5 +244,47 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     walk: "agreement",
     killedBy: ["core/agreement/rounds.test", "do not share a reply"],
     edits: [{ file: ACCEPTOR, find: "256 * 1024", replace: "Infinity" }],
+  },
+  {
+    name: "promise-above-stored-floor",
+    defect: "a ballot is promised in memory before the floor above it is durable",
+    walk: "agreement",
+    killedBy: ["core/replica/acceptor.test", "needs a durable floor"],
+    edits: [{ file: FLOOR, find: "ballot.timeUs > this.durableAheadUs", replace: "ballot.timeUs > this.aheadUs" }],
+  },
+  {
+    name: "stored-floor-is-not-ahead",
+    defect: "a restart forgets the promises in memory",
+    walk: "agreement",
+    killedBy: ["core/replica/acceptor.test", "in memory is kept"],
+    edits: [{ file: FLOOR, find: "Math.max(this.timeUs, this.aheadUs)", replace: "this.timeUs" }],
+  },
+  {
+    name: "damaged-floor-is-zero",
+    defect: "a damaged floor forgets the promises in memory",
+    walk: "agreement",
+    killedBy: ["core/replica/acceptor.test", "in memory is kept"],
+    edits: [{ file: ACCEPTOR, find: "this.floor.recover();", replace: "" }],
+  },
+  {
+    name: "promise-in-memory-is-not-reported",
+    defect: "a move does not learn of the promises in memory",
+    walk: "agreement",
+    killedBy: ["core/replica/acceptor.test", "in memory is kept"],
+    edits: [{ file: ACCEPTOR, find: "this.notePromise(ballot);", replace: "" }],
+  },
+  {
+    name: "accept-drops-later-promise",
+    defect: "an accept that becomes durable removes a later promise",
+    walk: "agreement",
+    killedBy: ["core/replica/acceptor.test", "in memory outlasts"],
+    edits: [{ file: FLOOR, find: "this.promiseFor(row) === promise", replace: "true" }],
+  },
+  {
+    name: "vote-is-told-early",
+    defect: "a promise tells of an accepted state that is not durable",
+    walk: "agreement",
+    killedBy: ["core/replica/acceptor.test", "in memory outlasts"],
+    edits: [{ file: ACCEPTOR, find: "if (present.isDecided)", replace: "if (true)" }],
   },
 ];
