@@ -158,6 +158,10 @@ const READS_AND_WRITES: Metrics = {
     "murmur_mints_total",
     { updated: "minted", rebuilding: "not-voting", unconfirmed: "unvouched" },
   ),
+  murmur_id_pages_total: counter("Pages with the older idempotency keys of busy agreed keys, at their proposer.", {
+    event:
+      "stored: a majority has a new page; read: a page was not in memory; missed: no replica had a page, so writes failed",
+  }),
   murmur_agreement_reads_settled_total: counter(
     "Reads of agreed buckets that found a write under way, or left half done, and had it decided by consensus first.",
   ),
