@@ -10,7 +10,7 @@ import { type Agreed, NO_VERSION } from "../crdt/agreed.js";
 import { NO_CHANGES } from "../crdt/known-changes.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
-import { holds, type Judgement, type JudgingContext, OLD_IDS_MAX, UNTOUCHED, written } from "./agreed-rules.js";
+import { findId, holds, type Judgement, type JudgingContext, OLD_IDS_MAX, UNTOUCHED, written } from "./agreed-rules.js";
 import { expireIfDue } from "./expire.js";
 import { restamped } from "./restamp.js";
 import { judgeStep, keptCalls } from "./transactions/transaction-change.js";
@@ -76,7 +76,7 @@ function judge(current: Agreed | undefined, request: Omit<Propose, "kind">, mome
   const present = current?.version ?? NO_VERSION;
   const same = (status: ProposeReply["status"], made = present): Judgement => ({ kind: "same", status, version: made });
   if (op !== undefined && compareStamps(present, version) === 0) return same("done");
-  const known = id === undefined ? undefined : current?.known.find(id);
+  const known = id === undefined ? undefined : findId(current ?? UNTOUCHED, "known", id, moment);
   if (known !== undefined) return known === "other-body" ? same("id-reused") : same("done", known.version);
   // The answers above are about the past. All others depend on the value, which the lock's transaction may have replaced.
   if (op !== undefined && current?.slot?.kind === "lock") return same("locked");

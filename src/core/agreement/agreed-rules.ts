@@ -6,8 +6,8 @@
 import { unreachable } from "../../util/assert.js";
 import type { Limits } from "../config/limits.js";
 import { type Agreed, NO_VERSION, NOTHING } from "../crdt/agreed.js";
-import { NO_CHANGES } from "../crdt/known-changes.js";
-import type { Delete, Put } from "../crdt/operation.js";
+import { type KnownChanges, NO_CHANGES } from "../crdt/known-changes.js";
+import type { ChangeId, Delete, Put } from "../crdt/operation.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Condition, ProposeReply } from "../rpc/agreement-messages.js";
 
@@ -31,12 +31,22 @@ export interface JudgingContext {
   /** The time by which values expire and old ids are forgotten, in milliseconds since 1970. */
   readonly nowMs: number;
   readonly limits: Limits;
+  /** The cell's pages of ids. For a request with an id, they must be all that the state names: see id-pages.ts. */
+  readonly pages?: { find(list: IdList, id: ChangeId): Found } | undefined;
+}
+
+/** The ids of single writes, or the names of transactions. */
+export type IdList = "known" | "calls";
+type Found = ReturnType<KnownChanges["find"]>;
+
+/** The earlier change with this id, in the state or in its pages. */
+export function findId(state: Agreed, list: IdList, id: ChangeId, { pages }: JudgingContext): Found {
+  return state[list]?.find(id) ?? (state.pages && pages?.find(list, id));
 }
 
 /**
  * How many ids of a cell are kept for as long as `idKeptMs`; beyond that, an id is kept only while its request may
- * still be repeated. Each change writes all known ids again, and the client gives one to each write, so a busy key
- * would soon consist of them.
+ * still be repeated. A busy cell moves those into pages (id-pages.ts), because each change writes its state again.
  */
 export const OLD_IDS_MAX = 100;
 

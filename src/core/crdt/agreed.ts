@@ -13,6 +13,7 @@ import { MalformedBytes, NO_BYTES, Reader, textOf, utf8, Writer } from "../../ut
 import type { Ability } from "../ports.js";
 import { isDue } from "./agreed-expiry.js";
 import { contextUpTo, EMPTY_CONTEXT } from "./causal-context.js";
+import { namesIn, neededUntilMs, PAGE_NAME_BYTES } from "./id-page.js";
 import { KNOWN_CHANGE_BYTES, KnownChanges, NO_CHANGES } from "./known-changes.js";
 import type { Lattice, View } from "./lattice.js";
 import { readSlot, type Slot, TRANSACTION_AGE_MS_MAX, writeSlot } from "./slot.js";
@@ -38,6 +39,8 @@ export interface Agreed {
    * from `known`, so that a flood of single writes cannot displace them.
    */
   readonly calls?: KnownChanges | undefined;
+  /** The names of the pages with older ones of `known` and `calls` (id-page.ts). A page has this field even if it is empty. */
+  readonly pages?: Uint8Array | undefined;
 }
 
 /** The version of a cell that never had a value. Its state exists only if a majority has confirmed that. */
@@ -47,14 +50,12 @@ const TAG = 8;
 const IS_TOMBSTONE = 1;
 const HAS_FENCE = 2;
 const HAS_KNOWN = 4;
+const HAS_PAGES = 8;
 const HAS_SLOT = 16;
 const HAS_BAR = 32;
 const HAS_CALLS = 64;
 const HAS_EXPIRY = 128;
-/** The flags that all releases with agreed buckets know. */
-const FIRST_FLAGS = IS_TOMBSTONE | HAS_FENCE | HAS_KNOWN;
 const TRANSACTION_FLAGS = HAS_SLOT | HAS_BAR | HAS_CALLS;
-const ALL_FLAGS = FIRST_FLAGS | TRANSACTION_FLAGS | HAS_EXPIRY;
 
 const NO_ABILITIES: readonly Ability[] = [];
 
@@ -90,11 +91,13 @@ function encode(state: State): Uint8Array {
   if (state === undefined) throw new TypeError("bottom is not encoded");
   const { stamp, version, tombstone, fence, known, value, expiresAtMs, slot, barredUs, calls = NO_CHANGES } = state;
   const contentType = utf8(state.contentType);
-  const writer = new Writer(64 + contentType.length + value.length + known.bytes.length + calls.bytes.length);
+  const { pages } = state;
+  const idBytes = known.bytes.length + calls.bytes.length + (pages?.length ?? 0);
+  const writer = new Writer(64 + contentType.length + value.length + idBytes);
   const flags = (tombstone ? IS_TOMBSTONE : 0) | (fence > 0 ? HAS_FENCE : 0) | (known.count > 0 ? HAS_KNOWN : 0);
   const transactionFlags =
     (slot ? HAS_SLOT : 0) | (barredUs === undefined ? 0 : HAS_BAR) | (calls.count > 0 ? HAS_CALLS : 0);
-  writer.u8(TAG).u8(flags | transactionFlags | (expiresAtMs === undefined ? 0 : HAS_EXPIRY));
+  writer.u8(TAG).u8(flags | transactionFlags | (pages ? HAS_PAGES : 0) | (expiresAtMs === undefined ? 0 : HAS_EXPIRY));
   writeStamp(writer, stamp);
   writeStamp(writer, version);
   if (fence > 0) writer.u53(fence);
@@ -103,6 +106,7 @@ function encode(state: State): Uint8Array {
   if (barredUs !== undefined) writer.u53(barredUs);
   if (calls.count > 0) writer.varint(calls.count).raw(calls.bytes);
   if (expiresAtMs !== undefined) writer.u53(expiresAtMs);
+  if (pages !== undefined) writer.varint(pages.length / PAGE_NAME_BYTES).raw(pages);
   return writer.short(contentType).raw(value).finish();
 }
 
@@ -110,13 +114,14 @@ function decode(bytes: Uint8Array): State {
   const reader = new Reader(bytes);
   const tag = reader.u8();
   const flags = reader.u8();
-  if (tag !== TAG || (flags & ~ALL_FLAGS) !== 0) throw new MalformedBytes("not an agreed register");
+  if (tag !== TAG) throw new MalformedBytes("not an agreed register");
   const stamp = readStamp(reader);
   const version = readStamp(reader);
   const fence = flags & HAS_FENCE ? reader.u53() : 0;
   const known = flags & HAS_KNOWN ? readKnown(reader) : NO_CHANGES;
   const ofTransactions = flags & TRANSACTION_FLAGS ? readTransactionFields(reader, flags) : undefined;
   const expiry = flags & HAS_EXPIRY ? { expiresAtMs: reader.u53() } : undefined;
+  const paged = flags & HAS_PAGES ? { pages: reader.raw(reader.varint() * PAGE_NAME_BYTES) } : undefined;
   const contentType = textOf(reader.short());
   const value = reader.rest();
   const tombstone = (flags & IS_TOMBSTONE) !== 0;
@@ -125,7 +130,9 @@ function decode(bytes: Uint8Array): State {
   if (tombstone && contentType.length + value.length > 0) throw new MalformedBytes("a tombstone with a value");
   if (tombstone && expiry !== undefined) throw new MalformedBytes("a tombstone with an expiry");
   const plain = { stamp, version, tombstone, contentType, value, fence, known };
-  return ofTransactions === undefined && expiry === undefined ? plain : { ...plain, ...ofTransactions, ...expiry };
+  return (ofTransactions ?? expiry ?? paged) === undefined
+    ? plain
+    : { ...plain, ...ofTransactions, ...expiry, ...paged };
 }
 
 function readTransactionFields(reader: Reader, flags: number): Pick<Agreed, "slot" | "barredUs" | "calls"> {
@@ -139,7 +146,8 @@ function readTransactionFields(reader: Reader, flags: number): Pick<Agreed, "slo
 /** The abilities that a release needs to read an encoded state of any type, which begins at `offset`. */
 export function abilitiesToRead(bytes: Uint8Array, offset: number): readonly Ability[] {
   const flags = bytes[offset] === TAG ? (bytes[offset + 1] ?? 0) : 0;
-  const abilities: readonly Ability[] = flags & TRANSACTION_FLAGS ? ["transactions"] : NO_ABILITIES;
+  let abilities: readonly Ability[] = flags & TRANSACTION_FLAGS ? ["transactions"] : NO_ABILITIES;
+  if (flags & HAS_PAGES) abilities = [...abilities, "id-pages"];
   return flags & HAS_EXPIRY ? [...abilities, "agreed-expiry"] : abilities;
 }
 
@@ -155,7 +163,7 @@ function deadFromMs(state: State): number {
   // A repeated delete or transaction must still find its id.
   return [...state.known, ...(state.calls ?? [])].reduce(
     (latestMs, { untilMs }) => Math.max(latestMs, untilMs),
-    barredUntilMs,
+    namesIn(state.pages).reduce((latestMs, name) => Math.max(latestMs, neededUntilMs(name)), barredUntilMs),
   );
 }
 

@@ -2,14 +2,14 @@
  * The changes of an agreed cell that had an `Idempotency-Key`, the oldest first. A later change with the same key gets the
  * same answer.
  *
- * They travel with each state, and a busy cell has thousands. So they stay as they are stored, and are only searched:
+ * They travel with each state, and a busy cell has hundreds. So they stay as they are stored, and are only searched:
  *
  *     id 16 | hash of the operation 8 | forgotten at, in milliseconds since 1970 8 | version: time 8, actor 8
  */
 
 import { equalBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { BODY_BYTES, type ChangeId, ID_BYTES } from "./operation.js";
-import { readStamp, type Stamp, writeStamp } from "./stamp.js";
+import { compareStamps, readStamp, type Stamp, writeStamp } from "./stamp.js";
 
 export interface KnownChange extends ChangeId {
   /** The version that the change gave the cell. */
@@ -24,6 +24,10 @@ export class KnownChanges implements Iterable<KnownChange> {
   constructor(readonly bytes: Uint8Array = NO_BYTES) {}
 
   static of(...changes: readonly KnownChange[]): KnownChanges {
+    return KnownChanges.from(changes);
+  }
+
+  static from(changes: readonly KnownChange[]): KnownChanges {
     if (changes.length === 0) return NO_CHANGES;
     const writer = new Writer(changes.length * KNOWN_CHANGE_BYTES);
     for (const { id, body, untilMs, version } of changes) {
@@ -54,6 +58,19 @@ export class KnownChanges implements Iterable<KnownChange> {
     let index = 0;
     while (index < this.count && isOver(this.at(index).untilMs, index)) index++;
     return index === 0 ? this : new KnownChanges(this.bytes.subarray(index * KNOWN_CHANGE_BYTES));
+  }
+
+  /** The changes behind the last of `earlier`, with which this list once began. If that one has gone, they are all. */
+  after(earlier: KnownChanges): KnownChanges {
+    if (earlier.count === 0) return this;
+    const last = earlier.at(earlier.count - 1);
+    // Changes only leave at the front, so the last one cannot have moved further back.
+    for (let index = Math.min(this.count, earlier.count) - 1; index >= 0; index--) {
+      const { id, version } = this.at(index);
+      if (equalBytes(id, last.id) && compareStamps(version, last.version) === 0)
+        return new KnownChanges(this.bytes.subarray((index + 1) * KNOWN_CHANGE_BYTES));
+    }
+    return this;
   }
 
   /** These changes and one more. The oldest are dropped, so that there are at most `countMax` in all. */

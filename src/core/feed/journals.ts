@@ -15,6 +15,7 @@ import type { Clock, Log, Storage, StorageError, Write } from "../ports.js";
 import type { Deriver, RecordChange } from "../replica/derived.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { FeedHorizon } from "../replica/horizon.js";
+import { isPageRow } from "../replica/page-rows.js";
 import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
 import type { RequiredAbilities } from "../replica/required-abilities.js";
@@ -80,7 +81,9 @@ export class Journals implements Deriver {
   }
 
   derive(change: RecordChange, batch: Write[]): void {
-    const { row, bucket, after } = change;
+    const { row, bucket } = change;
+    // A page of ids is no cell.
+    const after = isPageRow(row) ? undefined : change.after;
     const { replica, entryAges } = this.parts;
     const journal = this.byBucket.get(bucket) as Journal;
     const key = keyOfRow(row);

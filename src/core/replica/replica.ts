@@ -33,6 +33,7 @@ import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import type { Marks } from "./marks.js";
 import type { Merkle } from "./merkle/tree.js";
+import { dropOverduePages, isPageRow } from "./page-rows.js";
 import { type ChangingOwners, ownsAt, type Readiness } from "./readiness.js";
 import {
   bucketOfRow,
@@ -205,6 +206,7 @@ export class Replica {
       this.pendingBytes -= record.length;
       onDone(error);
     });
+    if (isPageRow(row)) dropOverduePages(this.parts, row);
   }
 
   /** Commits the node's own records that must be on disk before a row has this state. */

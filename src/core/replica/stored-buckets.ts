@@ -10,6 +10,7 @@ import { Reader, Writer } from "../../util/bytes.js";
 import { type AnyLattice, ROW } from "../crdt/registry.js";
 import type { Row, Storage } from "../ports.js";
 import { isUnusable, unlessDamaged } from "./damage.js";
+import { isPageRow } from "./page-rows.js";
 import { bucketOfRow, ownKey, ownRecord, placementOfRow, sortOfRow, stateOfRecord } from "./rows.js";
 
 export interface StoredBucket {
@@ -45,6 +46,8 @@ export class StoredBuckets {
   onRow(row: Uint8Array): void {
     const bucket = bucketOfRow(row);
     if (this.noted.has(bucket) || this.noted.size >= NOTED_MAX) return;
+    // A page has a sort key, although its bucket may have no cells.
+    if (isPageRow(row)) return;
     this.noted.add(bucket);
     const { name, hasMarks } = this.latticeOf(bucket);
     // A mark has no sort key, although its bucket has cells.

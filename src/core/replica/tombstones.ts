@@ -1,5 +1,5 @@
 /**
- * Tombstone collection at one replica: the only place where a replica deletes a state.
+ * Tombstone collection at one replica: where a replica deletes a state.
  *
  * All other changes only add to a state: they move it up its lattice. Collection removes a tombstone, an expired value
  * or old idempotency keys, so all owners of the row must agree first. core/repair/collection/votes.ts leads the steps:
@@ -22,6 +22,8 @@
  *
  * The mark of cleared ranges counts as a tombstone once the replica has purged the cells that it covers (marks.ts).
  *
+ * A page of ids needs no step 2, because its row never had another state. page-rows.ts deletes overdue ones without a vote.
+ *
  * Nothing is collected while the layout changes, or while a former owner has rows: it would hand older states over.
  *
  * Expiry is judged by a clock that never goes back, at the time of the slowest trusted clock. A replica whose own clock
@@ -42,6 +44,7 @@ import type { Collectable, TombstoneReply } from "../rpc/messages.js";
 import type { Acceptor } from "./acceptor.js";
 import { isUnusable } from "./damage.js";
 import type { FeedHorizon } from "./horizon.js";
+import { isPageRow } from "./page-rows.js";
 import { ownsAt } from "./readiness.js";
 import type { ReplicaParts } from "./replica.js";
 import {
@@ -85,7 +88,10 @@ export class Tombstones {
     this.parts.hybridClock.advance();
     const { owners, limits } = this.parts;
     const isInFeed = ({ row, upToUs }: Collectable) =>
-      upToUs === 0 && isRow(row) && owners.topology.features?.get(bucketOfRow(row))?.feed !== undefined;
+      upToUs === 0 &&
+      isRow(row) &&
+      !isPageRow(row) &&
+      owners.topology.features?.get(bucketOfRow(row))?.feed !== undefined;
     if (rows.some(isInFeed)) this.horizon.raise(limits.carrierAgeMaxMs);
     const collectOne = (dead: Collectable, onDeleted: (isDeleted: boolean) => void) => {
       const record = actor === votedAs ? this.matchingRecord(dead) : undefined;

@@ -3,7 +3,8 @@
  *
  *     due entries  ->  first vote  ->  a batch waits for hours  ->  second vote  ->  all owners delete the rows
  *
- * A row that was written meanwhile drops out, because that write has made a new entry.
+ * A row that was written meanwhile drops out, because that write has made a new entry. A page of ids is deleted right
+ * after its first vote: it hides no older state that could come back.
  */
 
 import { equalBytes, NO_BYTES } from "../../../util/bytes.js";
@@ -11,6 +12,7 @@ import { each } from "../../../util/each.js";
 import type { Write } from "../../ports.js";
 import { unlessDamaged } from "../../replica/damage.js";
 import { entriesGoneAfterMs } from "../../replica/entry-age.js";
+import { isPageRow } from "../../replica/page-rows.js";
 import { digestOfRecord } from "../../replica/rows.js";
 import type { Tombstones } from "../../replica/tombstones.js";
 import type { LayoutHistory } from "../../ring/topology.js";
@@ -134,11 +136,14 @@ export class Votes {
         return;
       }
       const vote = { atMs: schedule.progress.runningMs(), voters, moment };
-      const agreed = unanimous.map(({ candidate }: Unanimous<Dying>) => candidate);
+      const pages = unanimous.filter(({ candidate }) => isPageRow(candidate.row));
+      const agreed = without(unanimous, pages).map(({ candidate }: Unanimous<Dying>) => candidate);
       // A stripped row is a new state, with an entry and a first vote of its own.
       strip(this.parts, agreed, (stripped) => {
         const waiting = { rows: without(agreed, stripped), firstVote: vote, failures: 0 };
-        onDone([waiting, failed(batch, without(candidates, agreed))]);
+        collectAtOwners(this.parts, pages, (collected) =>
+          onDone([waiting, failed(batch, without(candidates, [...agreed, ...collected]))]),
+        );
       });
     });
   }
