@@ -20,7 +20,15 @@ import { type Slot, TRANSACTION_AGE_MS_MAX } from "../../crdt/slot.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import { skewMsMax } from "../../replica/entry-age.js";
 import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
-import { type Answer, holds, type Judgement, type JudgingContext, OLD_IDS_MAX, written } from "../agreed-rules.js";
+import {
+  type Answer,
+  findId,
+  holds,
+  type Judgement,
+  type JudgingContext,
+  OLD_IDS_MAX,
+  written,
+} from "../agreed-rules.js";
 
 type StepRequest = AgreedRequest & { readonly row: Uint8Array; readonly version: Stamp };
 type StepOf<Kind extends Step["kind"]> = Extract<Step, { kind: Kind }>;
@@ -72,7 +80,7 @@ function lock(cell: Agreed, request: StepRequest, step: StepOf<"lock">, moment: 
 /** The commit: one change writes the first key, the name of the call, and the record. */
 function decide(cell: Agreed, request: StepRequest, step: StepOf<"decide">, moment: JudgingContext): Judgement {
   const { version: attempt, op, id, fence = 0 } = request;
-  const earlier = outcomeOfCall(cell, id);
+  const earlier = outcomeOfCall(cell, id, moment);
   if (earlier !== undefined) return { kind: "same", ...earlier };
   if (op === undefined || id === undefined || isBarred(cell, attempt)) return unchanged("barred");
   const obstacle = obstacleTo(cell, request, step.beganMs, moment);
@@ -108,7 +116,7 @@ function bar(cell: Agreed, { version, id }: StepRequest, step: StepOf<"verdict">
   const answerWith = (state: Agreed, status: Answer["status"], made = NO_VERSION): Judgement =>
     state === cell ? unchanged(status, made) : { ...changed(state, moment), answer: { status, version: made } };
   if (id === undefined) return answerWith(barred, "barred");
-  const earlier = outcomeOfCall(cell, id);
+  const earlier = outcomeOfCall(cell, id, moment);
   if (earlier !== undefined) return answerWith(barred, earlier.status, earlier.version);
   // The name may have been forgotten, so its absence proves nothing.
   if (isTooOld(step.beganMs, moment)) return answerWith(barred, "too-old");
@@ -129,8 +137,8 @@ function isTooOld(beganMs: number, { nowMs }: JudgingContext): boolean {
   return nowMs > beganMs + TRANSACTION_AGE_MS_MAX;
 }
 
-function outcomeOfCall({ calls }: Agreed, id: ChangeId | undefined): Answer | undefined {
-  const call = id === undefined ? undefined : calls?.find(id);
+function outcomeOfCall(cell: Agreed, id: ChangeId | undefined, moment: JudgingContext): Answer | undefined {
+  const call = id === undefined ? undefined : findId(cell, "calls", id, moment);
   if (call === undefined) return undefined;
   if (call === "other-body") return { status: "id-reused", version: NO_VERSION };
   return { status: call.version.timeUs === 0 ? "call-refused" : "done", version: call.version };
@@ -165,7 +173,7 @@ function neededMs(limits: Limits): number {
 /** A state without its values and ids, which may be large: what a coordinator needs to know of a step's outcome. */
 export function outlineOf(state: Agreed): Agreed {
   const slot = state.slot?.kind === "lock" ? { ...state.slot, op: undefined } : state.slot;
-  return { ...state, value: NO_BYTES, known: NO_CHANGES, calls: undefined, slot };
+  return { ...state, value: NO_BYTES, known: NO_CHANGES, calls: undefined, pages: undefined, slot };
 }
 
 function changed(state: Agreed, { ballot }: JudgingContext): Judgement & { kind: "next" } {
