@@ -148,7 +148,7 @@ class TransactionWalk implements WalkHost {
   }
 
   private rowsOf(id: NodeId): Entry[] {
-    const rows = this.nodeOf(id).storage.scan(ALL_ROWS.from, ALL_ROWS.to, this.keys.length);
+    const rows = this.nodeOf(id).storage.scan(ALL_ROWS.from, ALL_ROWS.to, Number.POSITIVE_INFINITY);
     return rows.map(({ key, value }) => ({ row: key, state: stateOfRecord(key, value), createdAtUs: 0 }));
   }
 
