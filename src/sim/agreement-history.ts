@@ -5,9 +5,12 @@
 
 import { type Agreed, agreed } from "../core/crdt/agreed.js";
 import { type Context, EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
+import { namesIn, PAGE_NAME_BYTES } from "../core/crdt/id-page.js";
+import { ID_BYTES } from "../core/crdt/operation.js";
 import { compareStamps, type Stamp } from "../core/crdt/stamp.js";
 import type { NodeId } from "../core/ports.js";
-import { compareBytes } from "../util/bytes.js";
+import type { Entry } from "../core/rpc/messages.js";
+import { bytesToMapKey, compareBytes } from "../util/bytes.js";
 
 interface Operation {
   readonly serial: number;
@@ -28,6 +31,7 @@ export class AgreementHistory {
   private readonly refused = new Set<number>();
   private readonly made = new Set<number>();
   private readonly decided = new Map<string, Agreed>();
+  private readonly pages = new Map<string, Agreed>();
 
   constructor(private readonly trace: (line: string) => void) {}
 
@@ -75,6 +79,20 @@ export class AgreementHistory {
     this.decided.set(name, state);
   }
 
+  onPage({ row, state }: Entry): void {
+    this.pages.set(bytesToMapKey(row.subarray(-PAGE_NAME_BYTES)), agreed.decode(state) as Agreed);
+  }
+
+  /** The ids of a state and of its pages, each followed by its version. Two pages may have the same change. */
+  private changesOf(state: Agreed | undefined): string[] {
+    const paged = namesIn(state?.pages).flatMap((name) => this.changesOf(this.pages.get(bytesToMapKey(name))));
+    const own = [...(state?.known ?? [])].map(
+      ({ id, version }) => `${bytesToMapKey(id)}${version.timeUs} ${version.actor}`,
+    );
+    const timeOf = (change: string) => Number.parseInt(change.slice(ID_BYTES), 10);
+    return [...new Set([...paged, ...own])].sort((a, b) => timeOf(a) - timeOf(b));
+  }
+
   /** Checks that the decided states form one chain. Returns the violation, if there is one. */
   check(): string | undefined {
     const chain = [...this.decided.values()].sort((a, b) => compareStamps(a.stamp, b.stamp));
@@ -90,11 +108,14 @@ export class AgreementHistory {
       if (next === undefined) continue;
       const order = compareStamps(state.version, next.version);
       if (order > 0) return "a later state has an earlier version";
-      const isContinued = compareBytes(next.known.bytes.subarray(0, state.known.bytes.length), state.known.bytes) === 0;
+      const later = this.changesOf(next);
+      const isContinued = this.changesOf(state).every((change, place) => later[place] === change);
       if (!isContinued) return "a decided change was lost";
     }
-    const known = new Set([...(chain.at(-1)?.known ?? [])].map(({ id }) => id[0]));
-    const lost = [...this.made].find((serial) => !known.has(serial));
+    const changes = this.changesOf(chain.at(-1));
+    const known = new Set(changes.map((change) => change.slice(0, ID_BYTES)));
+    if (known.size < changes.length) return "an id has made two versions";
+    const lost = [...this.made].find((serial) => !known.has(String.fromCharCode(serial).repeat(ID_BYTES)));
     return lost === undefined ? undefined : `change ${lost} was answered as made, and the last state does not know it`;
   }
 }

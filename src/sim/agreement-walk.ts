@@ -19,7 +19,7 @@ import { planFor, quorumOf } from "../core/coordinator/quorum.js";
 import { EMPTY_CONTEXT } from "../core/crdt/causal-context.js";
 import type { Cancel, NodeId } from "../core/ports.js";
 import { stateOfRecord } from "../core/replica/rows.js";
-import type { Reply, Request } from "../core/rpc/messages.js";
+import type { Entry, Reply, Request } from "../core/rpc/messages.js";
 import { assert } from "../util/assert.js";
 import { utf8 } from "../util/bytes.js";
 import { below, happens, pick, type Random, SeededRandom, shuffled } from "../util/seeded-random.js";
@@ -131,7 +131,8 @@ class Walk {
   }
 
   send(from: WalkNode, to: NodeId, request: Request, _timeoutMs: number, onReply: (reply: Reply) => void): () => void {
-    if (request.kind === "merge") {
+    if (request.kind === "merge" && request.cause === "write") this.history.onPage(request.entries[0] as Entry);
+    else if (request.kind === "merge") {
       this.history.onDecided(request.entries[0]?.state as Uint8Array);
       // Just now only a majority knows the state.
       if (this.isRough && happens(this.random, 0.1)) this.later(() => this.upset());

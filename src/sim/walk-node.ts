@@ -8,6 +8,7 @@ import { AGREEMENT, settle } from "../core/agreement/agreement.js";
 import { AgreementJoin } from "../core/agreement/agreement-join.js";
 import { AnswerTimes } from "../core/agreement/answer-times.js";
 import { GatheredRounds } from "../core/agreement/gathered-rounds.js";
+import { IdPages } from "../core/agreement/id-pages.js";
 import { BackupHold } from "../core/agreement/transactions/backup-hold.js";
 import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
 import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
@@ -18,7 +19,7 @@ import type { Cancel, NodeId, World } from "../core/ports.js";
 import { Acceptor, ALL_AGREEMENTS } from "../core/replica/acceptor.js";
 import { AcceptorStatus } from "../core/replica/acceptor-status.js";
 import { encodeRecord, stateOfRecord } from "../core/replica/rows.js";
-import type { Merge, Reply, Request } from "../core/rpc/messages.js";
+import type { Merge, Reply, Request, RowAnswer } from "../core/rpc/messages.js";
 import { assert } from "../util/assert.js";
 import { happens, type Random } from "../util/seeded-random.js";
 import { SimMeter } from "./meter.js";
@@ -27,9 +28,16 @@ import type { WalkStorage } from "./walk-storage.js";
 const YES = () => true;
 const AGREED = latticeNamed("agreed") as AnyLattice;
 export const SKEW_MS = 10;
-export const LIMITS: Limits = { ...DEFAULT_LIMITS, clockSkewMsMax: SKEW_MS, idKeptMs: 1e9, keptIdsMax: 1000 };
+export const LIMITS: Limits = {
+  ...DEFAULT_LIMITS,
+  clockSkewMsMax: SKEW_MS,
+  idKeptMs: 1e9,
+  keptIdsMax: 1000,
+  pageIdsMin: 1,
+};
 export const DEADLINE_MS = 1000;
 const FLOOR_AGE_MS = 30;
+const MERGED: Reply = { kind: "merge-reply", results: [{ status: "ok", isReady: true, stamp: undefined }] };
 
 /** A ring in which all nodes own everything. */
 export function ringOf(ids: readonly NodeId[]) {
@@ -177,7 +185,8 @@ export class WalkNode {
       return () => {};
     };
     const { call } = new GatheredRounds({ ...parts, clock: { after }, shortensReplies: YES });
-    return new AgreedCells({ ...parts, call, random: walk.random, answerTimes: new AnswerTimes() });
+    const idPages = new IdPages({ ...parts, mayCut: YES });
+    return new AgreedCells({ ...parts, idPages, call, random: walk.random, answerTimes: new AnswerTimes() });
   }
 
   /** What stands in for the ages of entries, by this node's clock. */
@@ -225,10 +234,20 @@ export class WalkNode {
       case "agreement-records":
         return this.join.onRequest(from, request, reply);
       case "merge":
-        return this.merge(request);
+        this.merge(request);
+        // Only the merge of a page of ids is waited for.
+        if (request.cause === "write") this.storage.commit([], () => reply(MERGED));
+        return;
+      case "read":
+        return reply({ kind: "read-reply", answers: request.rows.map((row) => this.read(row)) });
       default:
         assert(false, "no other message is sent here");
     }
+  }
+
+  private read(row: Uint8Array): RowAnswer {
+    const record = this.storage.durable(row);
+    return { status: record ? "found" : "absent", isReady: true, state: record && stateOfRecord(row, record) };
   }
 
   /** Merges entries into the rows, as a replica does. */

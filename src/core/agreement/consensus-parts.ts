@@ -6,9 +6,11 @@ import type { CoordinatorParts } from "../coordinator/coordinator.js";
 import type { DynamoCore } from "../dynamo-core.js";
 import { AnswerTimes } from "./answer-times.js";
 import { GatheredRounds } from "./gathered-rounds.js";
+import { IdPages } from "./id-pages.js";
 
 interface ConsensusParts extends CoordinatorParts {
   readonly answerTimes: AnswerTimes;
+  readonly idPages: IdPages;
 }
 
 export function consensusPartsOf(core: DynamoCore): ConsensusParts {
@@ -17,5 +19,6 @@ export function consensusPartsOf(core: DynamoCore): ConsensusParts {
     ...single,
     shortensReplies: (node) => core.network.peers.can(node, "gathered-rounds"),
   });
-  return { ...single, call, stepOf, answerTimes: new AnswerTimes() };
+  const idPages = new IdPages({ ...single, mayCut: () => core.memberAbilities.lacking("id-pages").length === 0 });
+  return { ...single, idPages, call, stepOf, answerTimes: new AnswerTimes() };
 }

@@ -36,7 +36,9 @@ import type { AgreementAnswer, AgreementReply, AgreementStatus, ProposeReply } f
 import type { Refused } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
 import { confirmed, type JudgedBatch, judgeAll, type QueuedRequest, type RequestOutcome } from "./agreed-change.js";
+import type { JudgingContext } from "./agreed-rules.js";
 import type { AnswerTimes } from "./answer-times.js";
+import type { IdPages } from "./id-pages.js";
 import { outlineOf } from "./transactions/transaction-change.js";
 
 type Ring = Pick<CoordinatorParts["ring"], "step" | "topology" | "partitions" | "writeOwnerSetsOf">;
@@ -69,6 +71,7 @@ export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
   /** Whether a node is connected and understands these messages. */
   readonly canAgree: (node: NodeId) => boolean;
   readonly answerTimes: AnswerTimes;
+  readonly idPages: IdPages;
 }
 
 /** What a proposer knows after a change, for its next one: the owners have promised this ballot. */
@@ -89,6 +92,8 @@ const PAUSE_MS = 4;
 /** Slow owners get so many times the usual wait, or half of the requests' time. The rest is kept for another try. */
 const SLOW_WAITS = 5;
 const CLOCK_OFF = "a replica whose clock is off cannot tell whether the key has expired";
+const PAGE_MISSING =
+  "no replica that answers has the recent idempotency keys of this key: start the replicas that are down, or try again in a minute";
 
 export class Proposer {
   private acceptors: Acceptors;
@@ -128,6 +133,7 @@ export class Proposer {
     const { ballot } = promised;
     const known = agreed.decode(promised.state);
     if (this.lacksClockFor(known)) return this.fail(CLOCK_OFF);
+    if (this.lacksPagesOf(known)) return this.loadPages(known, () => this.begin(promised));
     const { state, answers } = judgeAll(known, this.waiting, this.judgingContextOf(ballot));
     if (state === undefined || state === known) this.readWithoutPromise(promised);
     else this.accept(state, answers);
@@ -141,6 +147,7 @@ export class Proposer {
     this.askToPrepare(undefined, (found) => {
       const { current, isDecided } = this.latestIn(found);
       if (this.lacksClockFor(current)) return this.fail(CLOCK_OFF);
+      if (this.lacksPagesOf(current)) return this.tryAgain();
       const { state, answers } = judgeAll(current, this.waiting, this.judgingContextOf(promised.ballot));
       if (state !== current || !isDecided) this.tryAgain();
       else this.finish(answers, promised);
@@ -188,6 +195,7 @@ export class Proposer {
   private onPromised(ballot: Stamp, found: readonly AgreementAnswer[]): void {
     const { current, isDecided } = this.latestIn(found);
     if (this.lacksClockFor(current)) return this.fail(CLOCK_OFF);
+    if (this.lacksPagesOf(current)) return this.loadPages(current, () => this.onPromised(ballot, found));
     // A state of an earlier try has all that these requests have changed, and their answers are known.
     const own = this.sent.find((sent) => current !== undefined && compareStamps(sent.ballot, current.stamp) === 0);
     const { state, answers } = own ?? judgeAll(current, this.waiting, this.judgingContextOf(ballot));
@@ -207,7 +215,26 @@ export class Proposer {
     return latest;
   }
 
-  private accept(next: Agreed, answers: Answers): void {
+  private lacksPagesOf(state: Agreed | undefined): boolean {
+    return state?.pages !== undefined && this.waiting.some(hasId) && !this.parts.idPages.hasAll(this.row, state.pages);
+  }
+
+  /** Reads the pages of ids that a state names. If one cannot be had, only the requests without an id go on. */
+  private loadPages(state: Agreed | undefined, goOn: () => void): void {
+    this.round++;
+    // A silent owner must leave time for the requests that need no page.
+    this.parts.idPages.load(this.row, state?.pages as Uint8Array, this.remainingMs / 2, (hasAll) => {
+      if (this.isOver) return;
+      if (hasAll) return goOn();
+      for (const waiting of this.waiting.filter(hasId)) waiting.reply(this.failure("failed", waiting, PAGE_MISSING));
+      this.waiting = this.waiting.filter((waiting) => !hasId(waiting));
+      if (this.waiting.length === 0) this.end();
+      else goOn();
+    });
+  }
+
+  private accept(judged: Agreed, answers: Answers): void {
+    const next = this.parts.idPages.shrunk(this.row, judged);
     this.round++;
     const { round, row } = this;
     this.parts.hybridClock.tick(next.stamp.timeUs, (ballot) => {
@@ -219,6 +246,7 @@ export class Proposer {
       const { acceptSets, step } = this.acceptors;
       const onAccepted = () => {
         this.broadcastDecided(state);
+        this.parts.idPages.onDecided(row, next);
         this.finish(answers, ballot === undefined ? undefined : { ballot, step, state });
       };
       this.askAcceptors(acceptSets, ask, onAccepted, onOutbidByAll);
@@ -352,8 +380,9 @@ export class Proposer {
     return state !== undefined && dueAtMs(state) !== undefined && this.parts.entryAges.isClockOff;
   }
 
-  private judgingContextOf(ballot: Stamp) {
-    return { ballot, nowMs: this.parts.hybridClock.nowMs(), limits: this.parts.limits };
+  private judgingContextOf(ballot: Stamp): JudgingContext {
+    const { hybridClock, limits, idPages } = this.parts;
+    return { ballot, nowMs: hybridClock.nowMs(), limits, pages: idPages.indexOf(this.row) };
   }
 
   private get remainingMs(): number {
@@ -436,11 +465,15 @@ function isMade({ request }: QueuedRequest, answer: RequestOutcome | undefined):
   return request.id !== undefined || compareStamps(answer.version, request.version) === 0;
 }
 
-function allOf(sets: Acceptors["acceptSets"]): readonly NodeId[] {
+function hasId({ request }: QueuedRequest): boolean {
+  return request.id !== undefined;
+}
+
+export function allOf(sets: Acceptors["acceptSets"]): readonly NodeId[] {
   return sets.length === 1 ? (sets[0] as readonly NodeId[]) : [...new Set(sets.flat())];
 }
 
-function areMajorities(sets: Acceptors["acceptSets"], nodes: { has(node: NodeId): boolean }): boolean {
+export function areMajorities(sets: Acceptors["acceptSets"], nodes: { has(node: NodeId): boolean }): boolean {
   return sets.every((set) => set.filter((node) => nodes.has(node)).length >= quorumOf(set.length));
 }
 

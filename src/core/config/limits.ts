@@ -72,6 +72,12 @@ const EDGE_LIMITS = {
     50_000,
     "how many idempotency keys one key remembers, at about 30 to 44 bytes each; more for a while",
   ),
+  pageIdsMin: limit(
+    100,
+    1,
+    10_000,
+    "how many idempotency keys a busy agreed key keeps beside its value; older ones move into pages of about as many",
+  ),
   clearedRangesMax: limit(
     64,
     1,

@@ -20,6 +20,7 @@ const WATCHED = [
   "agreed-expiry",
   "clear",
   "folded-sums",
+  "id-pages",
   "strip",
   "transactions",
 ] as const satisfies readonly Ability[];

@@ -8,6 +8,8 @@ import type { Script } from "./script.js";
 const AGREED_CHANCE = 0.3;
 /** The chance of transactions, and that of expiry, in runs with an agreed bucket. */
 const LOAD_CHANCE = 0.6;
+/** Pages of ids are so small that the few transactions of a run fill some. */
+const PAGE_IDS_MIN = 1;
 
 export function withAgreedClients(random: Random, script: Script, durationMs: number): Script {
   const { shape, swarm, steps } = script;
@@ -27,6 +29,7 @@ export function withAgreedClients(random: Random, script: Script, durationMs: nu
       hasAgreedCell,
       ...(happens(random, LOAD_CHANCE) && { transfers }),
       ...(happens(random, LOAD_CHANCE) && { reservations }),
+      limits: { ...shape.limits, pageIdsMin: PAGE_IDS_MIN },
     },
   };
 }

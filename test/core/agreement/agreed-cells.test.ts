@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { AgreedCells } from "../../../src/core/agreement/agreed-cells.js";
 import { AnswerTimes } from "../../../src/core/agreement/answer-times.js";
+import { IdPages } from "../../../src/core/agreement/id-pages.js";
 import { withLateMerges } from "../../../src/core/agreement/late-merges.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
@@ -58,7 +59,7 @@ beforeEach(() => {
   };
   const clock = { nowMs: () => nowMs, wallMs: () => nowMs, after };
   const later = (step: () => void) => soon.push(step);
-  cells = new AgreedCells({
+  const parts = {
     call: withLateMerges({ call, clock, limits: DEFAULT_LIMITS }),
     clock,
     random: new SeededRandom(1),
@@ -71,7 +72,8 @@ beforeEach(() => {
     stepOf: () => 1,
     answerTimes: new AnswerTimes(),
     later,
-  });
+  };
+  cells = new AgreedCells({ ...parts, idPages: new IdPages({ ...parts, self: "n1", mayCut: () => false }) });
 });
 
 function settled(): void {

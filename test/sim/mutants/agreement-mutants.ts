@@ -12,6 +12,8 @@ const COORDINATOR = "core/agreement/agreement.js";
 const RESTAMP = "core/agreement/restamp.js";
 const GATHER = "core/agreement/gathered-rounds.js";
 const FLOOR = "core/replica/agreement-floor.js";
+const PAGES = "core/agreement/id-pages.js";
+const PAGE_INDEX = "core/agreement/page-index.js";
 const JOIN = "core/agreement/agreement-join.js";
 
 export const AGREEMENT_MUTANTS: readonly Mutant[] = [
@@ -286,5 +288,77 @@ export const AGREEMENT_MUTANTS: readonly Mutant[] = [
     walk: "agreement",
     killedBy: ["core/replica/acceptor.test", "in memory outlasts"],
     edits: [{ file: ACCEPTOR, find: "if (present.isDecided)", replace: "if (true)" }],
+  },
+  {
+    name: "page-of-a-minority",
+    defect: "ids leave the state when one owner has their page",
+    walk: "agreement",
+    killedBy: ["core/agreement/id-pages.test", "until a majority"],
+    edits: [{ file: PAGES, find: "areMajorities(acceptSets, holders)", replace: "true" }],
+  },
+  {
+    name: "pages-are-not-read",
+    defect: "a new proposer judges a request without the pages",
+    walk: "agreement",
+    killedBy: ["core/agreement/id-pages.test", "stays small"],
+    edits: [
+      { file: PROPOSAL, find: "return this.loadPages(current, () => this.onPromised(ballot, found));", replace: ";" },
+    ],
+  },
+  {
+    name: "promised-ballot-skips-pages",
+    defect: "a proposer with a promised ballot judges a request without the pages",
+    walk: "agreement",
+    killedBy: ["core/agreement/id-pages.test", "has a promised ballot"],
+    edits: [{ file: PROPOSAL, find: "this.lacksPagesOf(known)", replace: "false" }],
+  },
+  {
+    name: "named-pages-are-not-read",
+    defect: "the pages that only other pages name are not read",
+    walk: "agreement",
+    killedBy: ["core/agreement/id-pages.test", "stays small"],
+    edits: [{ file: PAGE_INDEX, find: "namesIn(page.pages, nowMs)", replace: "[]" }],
+  },
+  {
+    name: "pages-beside-old-nodes",
+    defect: "pages are cut though a member cannot read them",
+    walk: "agreement",
+    killedBy: ["core/agreement/id-pages.test", "could not read it"],
+    edits: [{ file: PAGES, find: "!mayCut()", replace: "false" }],
+  },
+  {
+    name: "pages-in-feeds",
+    defect: "a feed reports pages as deleted cells",
+    walk: "agreement",
+    killedBy: ["core/agreement/id-pages.test", "in no feed"],
+    edits: [{ file: "core/feed/journals.js", find: "isPageRow(row)", replace: "false" }],
+  },
+  {
+    name: "one-vote-for-all",
+    defect: "any tombstone is collected after its first vote, as a page is",
+    walk: "agreement",
+    killedBy: ["core/agreement/id-pages.test", "within minutes"],
+    edits: [{ file: "core/repair/collection/votes.js", find: "isPageRow(candidate.row)", replace: "true" }],
+  },
+  {
+    name: "living-pages-are-dropped",
+    defect: "a new page removes pages that are still needed",
+    walk: "agreement",
+    killedBy: ["core/agreement/id-pages.test", "has a promised ballot"],
+    edits: [{ file: "core/replica/page-rows.js", find: "passedMs - OVERDUE_MS", replace: "passedMs + OVERDUE_MS" }],
+  },
+  {
+    name: "pages-complete-for-good",
+    defect: "pages that had expired by a wrong clock are not missed later",
+    walk: "agreement",
+    killedBy: ["core/agreement/page-memory.test", "set back"],
+    edits: [{ file: PAGE_INDEX, find: "complete.atMs <= nowMs", replace: "true" }],
+  },
+  {
+    name: "page-dies-before-its-names",
+    defect: "a page expires before the pages that it names",
+    walk: "agreement",
+    killedBy: ["core/agreement/page-memory.test", "lives as long"],
+    edits: [{ file: "core/agreement/page-cut.js", find: "names.map(neededUntilMs)", replace: "[]" }],
   },
 ];

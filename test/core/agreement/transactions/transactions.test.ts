@@ -59,6 +59,8 @@ test("fencing tokens count between transactions and single writes, at each key",
 
 test("a repeated call counts once, even after more single writes than a key has room for ids", () => {
   const cluster = TransactionCluster.started({ limits: { keptIdsMax: 5 } });
+  // Only a key without pages of ids runs out of room.
+  cluster.network.lacking.set("n1", ["id-pages"]);
   const call = { writes: all("1"), id: ID, beganMs: cluster.clock.wallMs() };
   const first = cluster.transact("n1", call);
   for (const name of "stuvwxyz")
