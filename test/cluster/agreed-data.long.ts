@@ -13,7 +13,7 @@ const KEYS = 24;
 const lines = [
   "durability: os",
   // A node that has lost its promises waits until all clocks have passed the time of its loss.
-  "limits: { clockSkewMsMax: 300 }",
+  "limits: { clockSkewMsMax: 300, pageIdsMin: 1, requestDeadlineMsMax: 600000 }",
   "buckets:",
   "  jobs: { type: register, writes: agreed }",
   "  steps: { type: row, writes: agreed }",
@@ -82,6 +82,9 @@ test("records are imported into agreed buckets, and an export gives them back", 
 test("a restore of all nodes has what was acknowledged, knows no later version, and tokens rise on", async () => {
   const backups = join(cluster.folder, "backups");
   const kept = await cluster.get("n1", "jobs", "key-0");
+  const putBusy = async (name: string) => (await change("n1", "busy", name, { "idempotency-key": name })).headers.etag;
+  const first = await putBusy("a");
+  for (const name of "bcdefg") await putBusy(name);
   await done(["backup", backups]);
   assert.equal((await change("n1", "only-accepted", "last", {})).status, 204);
   await done(["backup", backups]);
@@ -92,6 +95,8 @@ test("a restore of all nodes has what was acknowledged, knows no later version, 
   await done(["restore", backups, "--replace"]);
   await cluster.startAll();
   assert.deepEqual(await valuesOf("n3"), all("one"));
+  assert.ok(first !== undefined && (await putBusy("a")) === first, "the pages of ids are restored");
+  assert.equal((await done(["export", "jobs"])).match(/"busy"/g)?.length, 1);
   // Nobody reads the key, so the nodes have to settle it by themselves.
   await eventually(
     () => cluster.call("GET", "n1", "/v1/buckets/jobs/keys?r=ALL"),
