@@ -3,6 +3,8 @@
  * that expire. They go on until the faults end.
  */
 import type { NodeId } from "../core/ports.js";
+import { isPageRow } from "../core/replica/page-rows.js";
+import { ALL_ROWS, keyOfRow, sortOfRow } from "../core/replica/rows.js";
 import { between, pick } from "../util/seeded-random.js";
 import { APPEND_PROBES, Appends } from "./agreed/appends.js";
 import { LEDGER_PROBES } from "./agreed/ledger.js";
@@ -11,7 +13,7 @@ import { type AgreedHost, type AgreedLoad, requestFor } from "./agreed/load.js";
 import { Reservations } from "./agreed/reservations.js";
 import { SEAT_PROBES } from "./agreed/seat.js";
 import { TRANSFER_PROBES, Transfers } from "./agreed/transfers.js";
-import { areEqual } from "./invariants.js";
+import { areEqual, SIM_ROWS_MAX } from "./invariants.js";
 import type { Shape } from "./script/script.js";
 import { collectsWithinSeconds } from "./script/short-limits.js";
 
@@ -73,6 +75,13 @@ export class AgreedClients {
     this.appends.whyUnreadable(this.reader, deadlineMs, "ALL");
     if (areEqual(cluster)) return;
     for (const key of this.keys) cluster.read(this.reader, { ...requestFor(key, deadlineMs), level: "ALL" });
+    // No read of a key comes to its pages of ids.
+    for (const node of cluster.members) {
+      for (const row of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX).filter(isPageRow)) {
+        const page = { ...requestFor("", deadlineMs), key: keyOfRow(row), sort: sortOfRow(row) };
+        if (cluster.runs(node)) cluster.member(node).read({ ...page, level: "ONE" }, () => {});
+      }
+    }
   }
 
   /** What the nodes have not tidied up yet, if anything. When nothing is left, all keys are read and checked. */

@@ -17,6 +17,7 @@ import { compareStamps, type Stamp } from "../../core/crdt/stamp.js";
 import type { FeedChange } from "../../core/feed/feed-api.js";
 import { latticesOf } from "../../core/node/buckets.js";
 import { StorageDamage } from "../../core/ports.js";
+import { isPageRow } from "../../core/replica/page-rows.js";
 import { ownsAt } from "../../core/replica/readiness.js";
 import { ALL_ROWS, bucketOfRow, keyOfRow, sortOfRow, stateOfRecord } from "../../core/replica/rows.js";
 import { bytesToMapKey, compareBytes, equalBytes, NO_BYTES, textOf } from "../../util/bytes.js";
@@ -217,7 +218,7 @@ export class FeedMirror {
       const member = cluster.runs(node) ? cluster.member(node) : undefined;
       const counts = member?.ring.step === cluster.topology.step && member.describe().rebuilding === 0;
       for (const row of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX)) {
-        const state = bucketOfRow(row) === this.bucket ? this.stateAt(node, row) : undefined;
+        const state = bucketOfRow(row) === this.bucket && !isPageRow(row) ? this.stateAt(node, row) : undefined;
         if (state === undefined || !this.isFollowed(keyOfRow(row))) continue;
         const cell = { key: keyOfRow(row), sort: sortOfRow(row) };
         if (hasCells && cell.sort.length === 0) {
