@@ -21,7 +21,7 @@ test("a slow round is waited for", () => {
   assert.deepEqual([countOf(messages, "prepare"), countOf(messages, "accept")], [0, 2]);
 });
 
-test("a put through a distant node does not starve, with an id or without", () => {
+test("a write through a distant node does not starve, with an id, without, or in a transaction", () => {
   const cluster = new BusyCluster();
   const [near, , far] = cluster.owners;
   cluster.network.distanceMs = (from, to) => (from === far || to === far ? 20 : 0);
@@ -35,6 +35,8 @@ test("a put through a distant node does not starve, with an id or without", () =
     ),
   );
   assert.deepEqual(proposals, [1, 2]);
+  for (const keys of [[HOT], [HOT, "z"], ["a", HOT]])
+    assert.equal(kindOf(cluster.transact(far, { writes: keys.map((key) => putOf(key, "3")) })), "ok");
 });
 
 const KEYS = [..."abcdefghij"];

@@ -76,7 +76,13 @@ const FINAL_ANSWERS: Readonly<Record<string, readonly [FailureKind, string]>> = 
   ],
 };
 
+/** From so many overtaken attempts on, the next version lies ahead of the clock, by at most this time. */
+const OVERTAKEN_MAX = 3;
+const LEAD_MS_MAX = 500;
+
 export class Transaction {
+  private overtaken = 0;
+  private leadMs = 0;
   /** The version of the first attempt. */
   private since = NO_VERSION;
   private patienceMs = PATIENCE_MS;
@@ -92,7 +98,8 @@ export class Transaction {
   ) {}
 
   begin(aboveUs = 0): void {
-    beginAttempt(this.parts, aboveUs, this.call.time, (attempt) => this.lock(attempt), this.done);
+    const aheadUs = this.leadMs === 0 ? 0 : Math.floor((this.parts.hybridClock.nowMs() + this.leadMs) * 1000);
+    beginAttempt(this.parts, Math.max(aboveUs, aheadUs), this.call.time, (attempt) => this.lock(attempt), this.done);
   }
 
   /** The items whose conditions the last attempt may not have come to test. */
@@ -200,6 +207,9 @@ export class Transaction {
       time.elapsedMs - this.attemptBeganMs,
       ...states.map(({ stamp }) => (stamp.timeUs - last.timeUs) / 1000),
     );
+    // From a distant node, single writes would overtake each attempt on its way. No proposer can restamp an attempt.
+    const isStarving = ends.some((end) => statusOf(end) === "overtaken") && ++this.overtaken >= OVERTAKEN_MAX;
+    this.leadMs = isStarving ? Math.min(LEAD_MS_MAX, ageMs) : 0;
     // On a slow network, or with a clock that is behind, others would take every attempt for that of a dead node.
     if (ageMs >= this.patienceMs && ends.some((end) => statusOf(end) === "barred")) {
       this.patienceMs = Math.ceil(Math.min(PATIENCE_MS_MAX, ageMs + PATIENCE_MS));
