@@ -14,12 +14,15 @@ import { ownKey, ownRecord } from "./rows.js";
 /** The storage format of a store that requires any ability. */
 export const FORMAT_WITH_REQUIREMENTS = 4;
 /** The first release that opens format 4 ignores notes that it does not know, so later abilities need another format. */
-export const FORMAT_WITH_TRANSACTIONS = 5;
+const FORMAT_WITH_TRANSACTIONS = 5;
+/** Release 0.3.0 ignores unknown notes too, and cannot read an agreed state that names pages of ids. */
+export const FORMAT_WITH_ID_PAGES = 6;
 /** "array-indexes" bars only peers. Release 0.3.0 does its store no lasting harm: see `definitionOf` in core/indexes. */
 const IN_FORMAT_4: readonly string[] = ["array-indexes", "clear", "feed", "indexes"] satisfies Ability[];
 
 /** The lowest format that bars the releases which must not open a store with this ability. */
-export function formatFor(ability: string): 4 | 5 {
+export function formatFor(ability: string): 4 | 5 | 6 {
+  if (ability === "id-pages") return FORMAT_WITH_ID_PAGES;
   return IN_FORMAT_4.includes(ability) ? FORMAT_WITH_REQUIREMENTS : FORMAT_WITH_TRANSACTIONS;
 }
 

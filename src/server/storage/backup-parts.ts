@@ -49,7 +49,7 @@ export function readPart(node: NodeId, time: string, files: readonly string[]): 
 /** The format of a backup with these parts: the lowest one that bars all releases that could not use them. */
 export function backupFormatOf(parts: readonly Part[]): Backup["format"] {
   const formats = parts.flatMap(({ abilities }) => abilities.map(formatFor));
-  if (formats.length > 0) return formats.includes(5) ? 5 : 4;
+  if (formats.length > 0) return formats.reduce((a, b) => (a > b ? a : b));
   return parts.some(({ record }) => (record?.state.topology.step ?? FIRST_STEP) > FIRST_STEP) ? 2 : 1;
 }
 

@@ -5,7 +5,7 @@ import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js"
 import { agreed } from "../../../src/core/crdt/agreed.js";
 import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
 import { isPageRow } from "../../../src/core/replica/page-rows.js";
-import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
+import { formatFor, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { StoredBuckets } from "../../../src/core/replica/stored-buckets.js";
 import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
@@ -67,6 +67,7 @@ test("a busy key stays small, and the next proposer gives each repeated put its 
   cluster.putMore(60);
   assert.ok(cluster.states().every((state) => agreed.encode(state).length < 500));
   assert.ok(requiredAbilitiesIn(cluster.storage("n1")).includes("id-pages"));
+  assert.ok(formatFor("id-pages") > formatFor("transactions"));
   cluster.assertRemembered(undefined, 50);
   cluster.killProposer();
   cluster.run(20_000);

@@ -129,7 +129,7 @@ describe("opening a data directory", () => {
     const database = new Database(join(dir, "store.db"));
     database.pragma("user_version = 7");
     database.close();
-    refuses(dir, /has format 7, this version reads up to 5: start the version/);
+    refuses(dir, /has format 7, this version reads up to 6: start the version/);
   });
 
   test("a damaged lock file is not reported as a damaged store", () => {
