@@ -9,9 +9,13 @@
 import { bytesToMapKey } from "../../util/bytes.js";
 import { TransientMap, TransientSet } from "../../util/transient-map.js";
 import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import { agreed } from "../crdt/agreed.js";
+import type { Slot } from "../crdt/slot.js";
+import type { Cancel } from "../ports.js";
 import type { Propose, ProposeReply } from "../rpc/agreement-messages.js";
 import type { QueuedRequest } from "./agreed-change.js";
 import { type PromisedBallot, type ProposalParts, Proposer } from "./proposer.js";
+import { freesSlot, parkedAmong, parkedUntilMs, takesSlot } from "./transactions/parking.js";
 
 /** The most requests that may wait, of all cells together. */
 const OPEN_MAX = 10_000;
@@ -37,10 +41,18 @@ export interface AgreedCellsParts extends ProposalParts, Pick<CoordinatorParts, 
   readonly later: (step: () => void) => void;
 }
 
+interface KeptPromise extends PromisedBallot {
+  readonly atMs: number;
+  /** Whether it is worth decoding the state to look for a slot. */
+  readonly mayHaveSlot: boolean;
+}
+
 export class AgreedCells {
   /** For each row, the requests that wait while others of their cell are being decided. */
   private readonly queues = new TransientMap<string, QueuedRequest[]>();
-  private readonly promised = new TransientMap<string, PromisedBallot & { readonly atMs: number }>();
+  private readonly promised = new TransientMap<string, KeptPromise>();
+  /** The timers of the cells whose requests all wait for the slot. */
+  private readonly parked = new TransientMap<string, Cancel>();
   private promisedBytes = 0;
   /** How many requests have no answer yet, and the bytes of their values. */
   private open = 0;
@@ -76,10 +88,8 @@ export class AgreedCells {
     };
     const queue = this.queues.get(name);
     if (queue !== undefined) queue.push(waiting);
-    else {
-      this.queues.set(name, [waiting]);
-      this.parts.later(() => this.next(name, request.row));
-    }
+    else this.queues.set(name, [waiting]);
+    if (queue === undefined || this.unpark(name)) this.parts.later(() => this.next(name, request.row));
   }
 
   /**
@@ -98,6 +108,7 @@ export class AgreedCells {
   stop(): void {
     this.isStopped = true;
     for (const proposer of this.running) proposer.stop();
+    for (const cancel of this.parked.values()) cancel();
     this.queues.clear();
   }
 
@@ -124,9 +135,14 @@ export class AgreedCells {
       return;
     }
     const inTime = queue.filter(({ untilMs }) => untilMs > nowMs);
-    const batch = inTime.splice(0, BATCH_MAX);
-    if (batch.length === 0) this.queues.delete(name);
-    else this.queues.set(name, inTime);
+    const slot = inTime.every(freesSlot) ? undefined : this.knownSlotOf(name);
+    const parked = slot === undefined ? undefined : new Set(parkedAmong(inTime, slot, nowMs));
+    const ready = parked === undefined ? inTime : inTime.filter((one) => !parked.has(one));
+    const batch = ready.splice(0, BATCH_MAX);
+    if (parked !== undefined) ready.push(...parked);
+    if (batch.length + ready.length === 0) this.queues.delete(name);
+    else this.queues.set(name, ready);
+    if (batch.length === 0 && ready.length > 0) this.park(name, row, Math.min(...ready.map(parkedUntilMs)) - nowMs);
     for (const { untilMs, reply } of queue) {
       if (untilMs <= nowMs) reply(notMade("timeout", "earlier changes of this key took too long"));
     }
@@ -134,7 +150,7 @@ export class AgreedCells {
     const proposer: Proposer = new Proposer(this.parts, row, batch, (promised) => {
       this.running.delete(proposer);
       this.runningBytes -= bytes;
-      if (promised !== undefined) this.keep(name, promised);
+      if (promised !== undefined) this.keep(name, promised, slot !== undefined || batch.some(takesSlot));
       // The next batch begins later in the turn, so that many batches do not become a deep stack.
       this.parts.later(() => this.next(name, row));
     });
@@ -143,14 +159,33 @@ export class AgreedCells {
     proposer.begin(this.takePromised(name));
   }
 
-  private keep(name: string, { ballot, step, state }: PromisedBallot): void {
+  private knownSlotOf(name: string): Slot | undefined {
+    const promised = this.promised.get(name);
+    return promised?.mayHaveSlot ? agreed.decode(promised.state)?.slot : undefined;
+  }
+
+  private park(name: string, row: Uint8Array, forMs: number): void {
+    const cancel = this.parts.clock.after(Math.ceil(forMs), () => {
+      this.parked.delete(name);
+      this.next(name, row);
+    });
+    this.parked.set(name, cancel);
+  }
+
+  /** Returns whether the cell was parked. */
+  private unpark(name: string): boolean {
+    this.parked.get(name)?.();
+    return this.parked.delete(name);
+  }
+
+  private keep(name: string, { ballot, step, state }: PromisedBallot, mayHaveSlot: boolean): void {
     const { length } = state;
     if (this.promised.size >= PROMISED_MAX || this.promisedBytes + length > PROMISED_BYTES_MAX) {
       this.promised.clear();
       this.promisedBytes = 0;
     }
     this.promisedBytes += length;
-    this.promised.set(name, { ballot, step, state, atMs: this.parts.clock.nowMs() });
+    this.promised.set(name, { ballot, step, state, mayHaveSlot, atMs: this.parts.clock.nowMs() });
   }
 
   /**
