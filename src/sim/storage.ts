@@ -48,6 +48,10 @@ export class SimStorage implements Storage {
     return this.disk.read(mapKey)?.value;
   }
 
+  sizeOf(key: Uint8Array): number {
+    return this.disk.peek(key)?.length ?? 0;
+  }
+
   durable(key: Uint8Array): Uint8Array | undefined {
     return this.disk.read(bytesToMapKey(key))?.value;
   }

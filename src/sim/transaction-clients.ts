@@ -4,6 +4,7 @@
  */
 
 import { writeAgreed } from "../core/agreement/agreement.js";
+import { versionIn } from "../core/agreement/transactions/own-rows.js";
 import { versionOf } from "../core/agreement/transactions/read-together.js";
 import type {
   TransactionKey,
@@ -11,7 +12,7 @@ import type {
   TransactOutcome,
 } from "../core/agreement/transactions/transaction-api.js";
 import { Transactions } from "../core/agreement/transactions/transactions.js";
-import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
+import { Turns } from "../core/agreement/turns/turns.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import { BODY_BYTES, ID_BYTES } from "../core/crdt/operation.js";
 import type { Stamp } from "../core/crdt/stamp.js";
@@ -20,7 +21,7 @@ import type { Condition } from "../core/rpc/agreement-messages.js";
 import { utf8 } from "../util/bytes.js";
 import { below, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
 import type { Operation, TransactionHistory } from "./transaction-history.js";
-import { DEADLINE_MS } from "./walk-node.js";
+import { DEADLINE_MS, type WalkNode } from "./walk-node.js";
 
 interface ClientsHost {
   readonly random: Random;
@@ -28,7 +29,7 @@ interface ClientsHost {
   readonly keys: readonly number[];
   readonly history: TransactionHistory;
   /** Brings a request to some node, perhaps late or never. */
-  atSomeNode(begin: (parts: CoordinatorParts) => void): void;
+  atSomeNode(begin: (node: WalkNode) => void): void;
 }
 
 type Versions = ReadonlyMap<number, Stamp>;
@@ -62,8 +63,8 @@ export class TransactionClients {
   read(keys: readonly number[], done: (versions: Versions | undefined) => void): void {
     const { history } = this.host;
     const operation = history.begin();
-    this.host.atSomeNode((parts) =>
-      transactionsOf(parts).read({ keys: keys.map(addressOf), deadlineMs: DEADLINE_MS }, (outcome) => {
+    this.host.atSomeNode((node) =>
+      transactionsOf(node).read({ keys: keys.map(addressOf), deadlineMs: DEADLINE_MS }, (outcome) => {
         if (!outcome.ok) return done(undefined);
         const versions = new Map(outcome.views.map((view, index) => [keys[index] as number, versionOf(view)]));
         for (const [key, { timeUs }] of versions) operation.seen.set(key, timeUs);
@@ -99,14 +100,14 @@ export class TransactionClients {
       if (isOver || sends === SENDS_MAX) return;
       const number = ++sends;
       const request = { ...call, writes, checks, isFirst: number === 1 };
-      this.host.atSomeNode((parts) =>
-        transactionsOf(parts).transact(request, (outcome) => number === sends && onOutcome(outcome)),
+      this.host.atSomeNode((node) =>
+        transactionsOf(node).transact(request, (outcome) => number === sends && onOutcome(outcome)),
       );
       clock.after(pick(random, [20, 300, DEADLINE_MS]), send);
     };
     if (keys.length > 1) return send();
     const single = { ...call, ...(writes[0] as TransactionWrite), context: EMPTY_CONTEXT, level: "QUORUM" } as const;
-    this.host.atSomeNode((parts) => writeAgreed(parts, single, onOutcome));
+    this.host.atSomeNode((node) => writeAgreed(node.parts, single, onOutcome));
   }
 
   private opOf({ serial }: Operation): TransactionWrite["op"] {
@@ -115,8 +116,10 @@ export class TransactionClients {
   }
 }
 
-function transactionsOf(parts: CoordinatorParts): Transactions {
-  return new Transactions(parts, () => []);
+/** Each request has a queue of its own, because safety must not depend on turns. */
+function transactionsOf({ parts, storage }: WalkNode): Transactions {
+  const versionHere = (row: Uint8Array) => versionIn(storage, row);
+  return new Transactions({ ...parts, turns: new Turns(parts), versionHere }, () => []);
 }
 
 function addressOf(key: number): TransactionKey {

@@ -7,7 +7,6 @@
  */
 
 import type { Limits } from "../core/config/limits.js";
-import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
 import { agreed } from "../core/crdt/agreed.js";
 import type { Cancel, NodeId } from "../core/ports.js";
 import { ALL_ROWS, stateOfRecord } from "../core/replica/rows.js";
@@ -103,11 +102,11 @@ class TransactionWalk implements WalkHost {
     return this.clock.after(delayMs, () => node.isRunning && fn());
   }
 
-  atSomeNode(begin: (parts: CoordinatorParts) => void): void {
+  atSomeNode(begin: (node: WalkNode) => void): void {
     this.travel(() => {
       const node = this.nodeOf(pick(this.random, this.ids));
       node.suspected = happens(this.random, 8 * this.mishapRate) ? pick(this.random, this.ids) : undefined;
-      begin(node.parts);
+      begin(node);
     });
   }
 

@@ -13,7 +13,9 @@ import { expiryRefusalFor } from "./expire.js";
 import { ExpirySweep } from "./expiry-sweep.js";
 import { withLateMerges } from "./late-merges.js";
 import { BackupHold } from "./transactions/backup-hold.js";
+import { versionIn } from "./transactions/own-rows.js";
 import { Transactions } from "./transactions/transactions.js";
+import { Turns } from "./turns/turns.js";
 
 /**
  * Upkeep has the time of so many requests to finish a transaction, which takes several rounds of Paxos in a row. With
@@ -29,6 +31,7 @@ export interface AgreementHooks extends Pick<CoordinatorParts, "agreement" | "co
 export interface AgreementParts {
   readonly agreedCells: AgreedCells;
   readonly transactions: Transactions;
+  readonly turns: Turns;
   readonly backupHold: BackupHold;
   readonly join: AgreementJoin;
   readonly upkeep: AgreementUpkeep;
@@ -66,9 +69,14 @@ export function openAgreement(core: DynamoCore, { backupHold }: AgreementHooks):
     isConfirmed: () => network.peers.isConfirmed,
     settle: (row: Uint8Array) => settle(single, agreedCells, row, SETTLE_DEADLINES * limits.requestDeadlineMs),
   };
+  const turns = new Turns(single, { rpc: network.rpc, others, isAble: (peer) => network.peers.can(peer, "turns") });
+  const versionHere = (row: Uint8Array) => versionIn(world.storage, row);
   return {
     agreedCells,
-    transactions: new Transactions(single, () => core.memberAbilities.lacking("transactions")),
+    turns,
+    transactions: new Transactions({ ...single, turns, versionHere }, () =>
+      core.memberAbilities.lacking("transactions"),
+    ),
     backupHold,
     join: new AgreementJoin(background, others, () => hybridClock.actor, hasAgreedBuckets),
     upkeep: new AgreementUpkeep(background, hasAgreedBuckets),

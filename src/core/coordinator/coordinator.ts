@@ -27,6 +27,7 @@ import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { FurtherChange } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
+import type { Caller } from "../rpc/turn-messages.js";
 import type { Allowance } from "./allowance.js";
 import type { DeadCells } from "./dead-cells.js";
 import type { LostUpdates } from "./lost-updates.js";
@@ -272,6 +273,8 @@ export interface WriteRequest {
   readonly further?: readonly FurtherChange[];
   /** The condition under which the change is made. Only agreed buckets have conditions. */
   readonly condition?: Condition | undefined;
+  /** With a condition, the client's call, if it reads and tries again after a refusal. */
+  readonly caller?: Caller | undefined;
   /** A fencing token, in agreed buckets only. The change is refused if the cell has seen a higher one. */
   readonly fence?: number | undefined;
   /**
@@ -385,6 +388,8 @@ export interface Failure {
   readonly replicas: readonly ReplicaCall[];
   /** With the kinds `unmet` and `fenced`, the context of the present value. */
   readonly context?: Context | undefined;
+  /** With the kind `unmet`, whether it is the client's turn to try again, if the refusal has waited for that. */
+  readonly turn?: "now" | "later";
 }
 
 export interface Failed {

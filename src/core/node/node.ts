@@ -11,6 +11,7 @@ import type {
   TransactOutcome,
   TransactRequest,
 } from "../agreement/transactions/transaction-api.js";
+import { writeInTurn } from "../agreement/turns/write-in-turn.js";
 import { withDeclaredFeatures } from "../cluster-log/alter.js";
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";
@@ -202,6 +203,10 @@ export class Node implements NodeApi {
   write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
     const { single, increments, hotKeys } = this.parts.coordinators;
     hotKeys.record(keyNameOf(request.bucket, request.key), "write");
+    if (request.caller !== undefined) {
+      const { turns } = this.parts.agreement;
+      return this.serve(request, (begun, answer) => writeInTurn(single, turns, begun, answer), done);
+    }
     this.serve(
       request,
       (begun, answer) => increments.take(begun, answer, single) || write(single, begun, answer),

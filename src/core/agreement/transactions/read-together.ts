@@ -2,8 +2,10 @@
  * Reads several agreed keys as they were at one moment.
  *
  * All keys are read in rounds. Each read is linearizable and versions only rise, so if two rounds find the same versions,
- * the keys had them all between the two. Nothing is written unless the keys keep changing: then they are locked for the
- * next rounds. The locks only keep writers away, and the result does not rely on them.
+ * the keys had them all between the two. This node's own rows stand in for the first round.
+ *
+ * If the keys keep changing, the read takes a turn among the transactions, and if that does not help, it locks them.
+ * Turns and locks only keep writers away, and the result does not rely on them.
  */
 
 import { each } from "../../../util/each.js";
@@ -13,12 +15,14 @@ import type { Allowance } from "../../coordinator/allowance.js";
 import type { ReadOutcome } from "../../coordinator/coordinator.js";
 import { read } from "../../coordinator/read.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
-import { lastStampOf } from "../../crdt/causal-context.js";
+import { EMPTY_CONTEXT, lastStampOf } from "../../crdt/causal-context.js";
 import type { View } from "../../crdt/lattice.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { Step } from "../../rpc/agreement-messages.js";
-import type { Item } from "./transaction.js";
-import type { ReadTogetherOutcome } from "./transaction-api.js";
+import { holds } from "../agreed-rules.js";
+import { keepersOf, RequestTurn, turnKeyOf } from "../turns/request-turn.js";
+import { failedItem, type Item, refusalWith } from "./transaction.js";
+import type { ReadTogetherOutcome, TransactOutcome } from "./transaction-api.js";
 import {
   type Attempt,
   awaitOlder,
@@ -26,7 +30,6 @@ import {
   blockerIn,
   CONTENDED,
   dropLocks,
-  inTurn,
   PATIENCE_MS,
   type SlotEnd,
   sendWhenFree,
@@ -36,7 +39,7 @@ import {
 export type LocatedKey = Pick<Item, "address" | "row">;
 type Done = (outcome: ReadTogetherOutcome) => void;
 
-/** After so many rounds the keys are locked, or locked anew. */
+/** After so many rounds the read takes a turn, or locks its keys anew. */
 const ROUNDS_MAX = 3;
 
 export class ReadTogether {
@@ -53,11 +56,26 @@ export class ReadTogether {
 
   /** `done` is called exactly once. */
   begin(done: Done): void {
-    this.readRounds(ROUNDS_MAX, undefined, (outcome) =>
-      outcome === undefined
-        ? inTurn(this.parts, this.keys, this.time, (end) => this.readLocked(end), done)
-        : done(outcome),
-    );
+    const { parts, keys } = this;
+    // A version that was made before this read, and is still found by it, was current when the read began.
+    const here = keys.length > 1 ? keys.map(({ row }) => parts.versionHere(row)) : undefined;
+    this.readRounds(ROUNDS_MAX, here, (outcome) => (outcome === undefined ? this.readInTurn(done) : done(outcome)));
+  }
+
+  private readInTurn(done: Done): void {
+    const { parts, time } = this;
+    const keys = this.keys.map(({ row }) => turnKeyOf(row, true));
+    const turn = new RequestTurn(parts.turns, { keys, keepers: keepersOf(parts, this.keys), time });
+    const end: Done = (outcome) => {
+      turn.end();
+      done(outcome);
+    };
+    turn.take((status) => {
+      if (status !== "granted") return done(CONTENDED);
+      this.readRounds(ROUNDS_MAX - 1, undefined, (outcome) =>
+        outcome === undefined ? this.readLocked(end) : end(outcome),
+      );
+    });
   }
 
   /** The outcome is undefined if no two rounds agree. */
@@ -118,6 +136,25 @@ export class ReadTogether {
     };
     each(this.keys, lockOne, done);
   }
+}
+
+/** Tests conditions on the values of one moment. */
+export function checkTogether(
+  parts: TransactionParts,
+  items: readonly Item[],
+  time: RequestTime,
+  done: (outcome: TransactOutcome) => void,
+  allowance?: Allowance,
+): void {
+  new ReadTogether(parts, items, time, allowance).begin((outcome) => {
+    if (!outcome.ok) return done(outcome);
+    const failed = outcome.views.flatMap((view, index) => {
+      const item = items[index] as Item;
+      const state = { tombstone: view.contents.length === 0, version: versionOf(view) };
+      return holds(item.wanted.condition, state) ? [] : failedItem(item, "unmet", state);
+    });
+    done(failed.length === 0 ? { ok: true, context: EMPTY_CONTEXT } : refusalWith(failed));
+  });
 }
 
 export function versionOf({ context }: View): Stamp {

@@ -8,6 +8,7 @@ import type { Context } from "../../crdt/causal-context.js";
 import type { View } from "../../crdt/lattice.js";
 import type { ChangeId, Delete, Put } from "../../crdt/operation.js";
 import type { Condition } from "../../rpc/agreement-messages.js";
+import type { Caller } from "../../rpc/turn-messages.js";
 
 /** The most keys of one transaction, and the most bytes of the values that it writes. */
 export const TRANSACTION_KEYS_MAX = 100;
@@ -37,6 +38,10 @@ export interface TransactRequest {
   readonly beganMs?: number | undefined;
   /** Whether the caller knows that this name was never sent before. A refusal then need not be recorded. */
   readonly isFirst?: boolean | undefined;
+  /** The client's call, if it reads and tries again after a refusal. */
+  readonly caller?: Caller | undefined;
+  /** Whether the request changes nothing, and is refused when the turn of its `caller` has come. */
+  readonly onlyWaits?: boolean | undefined;
   /** The memory for the reads of a transaction that has no writes. */
   readonly allowance?: Allowance | undefined;
   readonly deadlineMs: number;

@@ -18,7 +18,7 @@ import { NO_VERSION } from "../../crdt/agreed.js";
 import type { Slot } from "../../crdt/slot.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
-import type { Latches } from "./latches.js";
+import type { Turns } from "../turns/turns.js";
 import { slotOf } from "./transaction-change.js";
 import { cleanupTime, resolve, SlotWaiter } from "./transaction-finish.js";
 import { HELD, PLAIN_VERDICT, type StepOrder, sendStep } from "./transaction-step.js";
@@ -32,7 +32,9 @@ export interface Attempt {
 export interface TransactionParts extends CoordinatorParts {
   /** The attempts of this node that may still send steps. */
   readonly attempts: Set<Attempt>;
-  readonly latches: Latches;
+  readonly turns: Turns;
+  /** A version that a key has had: see own-rows.ts. */
+  readonly versionHere: (row: Uint8Array) => Stamp;
 }
 
 /** The answer to a step that needs the slot of a row. */
@@ -42,27 +44,6 @@ export type SlotEnd = ProposalEnd & { readonly row: Uint8Array };
 export const PATIENCE_MS = 500;
 
 export const CONTENDED: Failed = failedWith("timeout", "too many other requests wanted the same keys: try again");
-
-/** Runs a request when this node's earlier ones for the same keys have their answers. */
-export function inTurn<Outcome>(
-  { latches }: TransactionParts,
-  keys: readonly { readonly row: Uint8Array }[],
-  time: RequestTime,
-  run: (end: (outcome: Outcome | Failed) => void) => void,
-  done: (outcome: Outcome | Failed) => void,
-): void {
-  const onTurn = (release: () => void) =>
-    run((outcome) => {
-      release();
-      done(outcome);
-    });
-  latches.take(
-    keys.map(({ row }) => row),
-    time,
-    onTurn,
-    () => done(CONTENDED),
-  );
-}
 
 /** Stamps an attempt, as soon as no backup holds it back. */
 export function beginAttempt(

@@ -45,12 +45,14 @@ export interface Item extends Pick<FailedItem, "list" | "index"> {
   readonly wanted: Pick<AgreedRequest, "op" | "condition" | "fence">;
 }
 
-interface Call extends Pick<TransactRequest, "id" | "isFirst"> {
+export interface Call extends Pick<TransactRequest, "id" | "isFirst"> {
   /** The write with the lowest row, so that all attempts of a call choose the same one. */
   readonly first: Item;
   readonly others: readonly Item[];
   readonly beganMs: number;
   readonly time: RequestTime;
+  /** Called after a conflict, when the call has no locks. If it does not call `retry`, the outcome is its own to tell. */
+  readonly beforeRetry: (retry: () => void) => void;
 }
 
 /** The answer to the lock or the decision of an item. */
@@ -221,7 +223,7 @@ export class Transaction {
     awaitOlder(this.parts, ends, time, (failure) => {
       if (failure !== undefined) this.done({ ok: false, failure });
       else if (time.remainingMs <= 1) this.done(CONTENDED);
-      else this.begin(aboveUs);
+      else this.call.beforeRetry(() => this.begin(aboveUs));
     });
   }
 

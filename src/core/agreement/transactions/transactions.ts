@@ -1,14 +1,11 @@
 /**
  * Where clients' transactions enter a node: refuses those that cannot succeed before they lock anything, and begins the
- * others (transaction.ts, read-together.ts).
+ * others (queued-transaction.ts, read-together.ts).
  */
 
 import { bytesToMapKey, compareBytes } from "../../../util/bytes.js";
-import { each } from "../../../util/each.js";
 import { RequestTime } from "../../../util/request-time.js";
-import type { Allowance } from "../../coordinator/allowance.js";
 import {
-  type CoordinatorParts,
   type Failed,
   type Failure,
   failureBeforeSending,
@@ -19,16 +16,13 @@ import {
   refusalOf,
 } from "../../coordinator/coordinator.js";
 import { planFor } from "../../coordinator/quorum.js";
-import { EMPTY_CONTEXT } from "../../crdt/causal-context.js";
 import type { NodeId } from "../../ports.js";
 import { skewMsMax } from "../../replica/entry-age.js";
-import { holds } from "../agreed-rules.js";
 import { READING, withAbleOwners } from "../forwarded-proposal.js";
-import { Latches } from "./latches.js";
-import { type LocatedKey, ReadTogether, versionOf } from "./read-together.js";
-import { failedItem, type Item, refusalWith, Transaction } from "./transaction.js";
+import { QueuedTransaction } from "./queued-transaction.js";
+import { checkTogether, type LocatedKey, ReadTogether } from "./read-together.js";
+import type { Item } from "./transaction.js";
 import {
-  type FailedItem,
   type ReadTogetherOutcome,
   type ReadTogetherRequest,
   TRANSACTION_BYTES_MAX,
@@ -38,7 +32,7 @@ import {
   type TransactOutcome,
   type TransactRequest,
 } from "./transaction-api.js";
-import { failedWith, inTurn, type TransactionParts } from "./transaction-attempt.js";
+import { failedWith, type TransactionParts } from "./transaction-attempt.js";
 import { OUTCOME_LOST } from "./transaction-finish.js";
 
 type Done = (outcome: TransactOutcome) => void;
@@ -47,11 +41,11 @@ export class Transactions {
   private readonly parts: TransactionParts;
 
   constructor(
-    parts: CoordinatorParts,
+    parts: Omit<TransactionParts, "attempts">,
     /** The members that are not known to have the ability `transactions`. */
     private readonly unableMembers: () => readonly NodeId[],
   ) {
-    this.parts = { ...parts, attempts: new Set(), latches: new Latches(parts) };
+    this.parts = { ...parts, attempts: new Set() };
   }
 
   /** Whether this node has no steps left to send. They go on after a client has its answer. */
@@ -79,42 +73,12 @@ export class Transactions {
     if (refusal !== undefined) return done(refusal);
     const time = new RequestTime(parts.clock, request.deadlineMs);
     const [first] = writes.sort((a, b) => compareBytes(a.row, b.row));
-    if (first === undefined) return this.check(checks, time, done, request.allowance);
-    const { id, isFirst } = request;
+    if (first === undefined) return checkTogether(parts, checks, time, done, request.allowance);
+    const { id, isFirst, caller } = request;
     const others = items.filter((item) => item !== first);
-    let transaction: Transaction;
-    const run = (end: Done) => {
-      transaction = new Transaction(parts, { id, isFirst, first, others, beganMs, time }, end);
-      transaction.begin();
-    };
-    inTurn<TransactOutcome>(parts, items, time, run, (outcome: TransactOutcome) => {
-      if (outcome.ok || outcome.failed === undefined) done(outcome);
-      else this.refuse(outcome.failed, transaction.untested, time, done);
-    });
-  }
-
-  /** Answers a refusal. The client wants to know all conditions that fail, so the untested ones are read. */
-  private refuse(failed: readonly FailedItem[], untested: readonly Item[], time: RequestTime, done: Done): void {
-    this.parts.meter.count("murmur_transaction_conflicts_total", { outcome: "refused" });
-    const isListed = (item: Item) => failed.some(({ list, index }) => list === item.list && index === item.index);
-    each<Item, TransactOutcome>(
-      untested.filter((item) => item.wanted.condition.kind !== "always" && !isListed(item)),
-      (item, onChecked) => this.check([item], time, onChecked),
-      (checks) => done(refusalWith([...failed, ...checks.flatMap((check) => (check.ok ? [] : (check.failed ?? [])))])),
-    );
-  }
-
-  /** Tests conditions on the values of one moment. */
-  private check(items: readonly Item[], time: RequestTime, done: Done, allowance?: Allowance): void {
-    new ReadTogether(this.parts, items, time, allowance).begin((outcome) => {
-      if (!outcome.ok) return done(outcome);
-      const failed = outcome.views.flatMap((view, index) => {
-        const item = items[index] as Item;
-        const state = { tombstone: view.contents.length === 0, version: versionOf(view) };
-        return holds(item.wanted.condition, state) ? [] : failedItem(item, "unmet", state);
-      });
-      done(failed.length === 0 ? { ok: true, context: EMPTY_CONTEXT } : refusalWith(failed));
-    });
+    const queued = new QueuedTransaction(parts, { id, isFirst, caller, first, others, beganMs, time }, done);
+    if (request.onlyWaits === true) queued.resumeWaiting();
+    else queued.begin();
   }
 
   private located(address: TransactionKey): LocatedKey {

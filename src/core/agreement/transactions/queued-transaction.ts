@@ -1,0 +1,117 @@
+/**
+ * What happens around the attempts of a transaction (transaction.ts): it waits for its turn, is refused without a lock if
+ * it comes too late, and its refusal waits for the turn of the client's next run.
+ */
+
+import { each } from "../../../util/each.js";
+import type { Failed } from "../../coordinator/coordinator.js";
+import { NO_VERSION } from "../../crdt/agreed.js";
+import { highestTimeUs } from "../../crdt/causal-context.js";
+import type { Caller, TurnKey } from "../../rpc/turn-messages.js";
+import { keepersOf, RequestTurn, seenUsOf, turnKeyOf } from "../turns/request-turn.js";
+import { checkTogether } from "./read-together.js";
+import { type Call, type Item, refusalWith, Transaction } from "./transaction.js";
+import type { FailedItem, TransactOutcome } from "./transaction-api.js";
+import { CONTENDED, failedWith, type TransactionParts } from "./transaction-attempt.js";
+import { sendStep } from "./transaction-step.js";
+
+export class QueuedTransaction {
+  private readonly items: readonly Item[];
+  private readonly turn: RequestTurn;
+
+  /** `done` is called exactly once. */
+  constructor(
+    private readonly parts: TransactionParts,
+    private readonly call: Omit<Call, "beforeRetry"> & { readonly caller: Caller | undefined },
+    private readonly done: (outcome: TransactOutcome) => void,
+  ) {
+    const { first, others, time, caller } = call;
+    this.items = [first, ...others];
+    const keepers = keepersOf(parts, this.items);
+    this.turn = new RequestTurn(parts.turns, { keys: this.items.map(keyOf), keepers, time, caller });
+  }
+
+  begin(): void {
+    const isOutdated = ({ row, wanted }: Item) => {
+      const seenUs = seenUsOf(wanted.condition) ?? 0;
+      return seenUs > 0 && seenUs < this.parts.versionHere(row).timeUs;
+    };
+    if (this.items.some(isOutdated)) this.refuseWithoutLocks();
+    else this.awaitTurn();
+  }
+
+  /** Makes no attempt, and only goes on with the wait of a call that was refused before its turn had come. */
+  resumeWaiting(): void {
+    const refusal = failedWith("unmet", "this request has only waited for its turn");
+    this.turn.awaitNextRun(refusal, [keyOf(this.call.first)], this.done);
+  }
+
+  private awaitTurn(): void {
+    this.turn.take((status) => {
+      if (status === "granted") this.run();
+      else if (status === "outdated") this.refuseWithoutLocks();
+      else this.done(CONTENDED);
+    });
+  }
+
+  private run(): void {
+    const { parts, call, turn } = this;
+    const beforeRetry = (retry: () => void) =>
+      turn.onConflict((status) => (status === "granted" ? retry() : this.done(CONTENDED)));
+    const transaction: Transaction = new Transaction(parts, { ...call, beforeRetry }, (outcome) => {
+      const failed = outcome.ok ? undefined : outcome.failed;
+      const unmet = this.items.filter((item) => isAmong(failed ?? [], item)).map(keyOf);
+      turn.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, unmet);
+      if (failed === undefined) return this.done(outcome);
+      // The client wants to know all conditions that fail, so the untested ones are read.
+      const untested = transaction.untested.filter((item) => !isAmong(failed, item));
+      this.findUnmet(untested, (more) => this.refuse([...failed, ...more]));
+    });
+    transaction.begin();
+  }
+
+  /** Tests the conditions by reading, since one seems to fail. In any case but a plain refusal, an attempt decides. */
+  private refuseWithoutLocks(): void {
+    const { id, isFirst, first, beganMs, time } = this.call;
+    this.turn.ignoreVersions();
+    // A read does not show whether a write is fenced, which its client must hear first.
+    if (this.items.some(({ wanted }) => wanted.fence !== undefined)) return this.awaitTurn();
+    this.findUnmet(this.items, (failed) => {
+      if (failed.length === 0) return this.awaitTurn();
+      if (id === undefined) return this.refuse(failed);
+      // The call itself may have made the later versions. And no other attempt of it may commit after this refusal.
+      const step = { kind: "verdict", beganMs, refuses: isFirst !== true } as const;
+      sendStep(this.parts, { row: first.row, attempt: NO_VERSION, step, wanted: { id } }, time, (verdict) => {
+        const status = "failure" in verdict ? undefined : verdict.status;
+        if (status === "barred" || status === "call-refused") this.refuse(failed);
+        else this.run();
+      });
+    });
+  }
+
+  private findUnmet(items: readonly Item[], done: (failed: FailedItem[]) => void): void {
+    each<Item, TransactOutcome>(
+      items.filter(({ wanted }) => wanted.condition.kind !== "always"),
+      (item, onChecked) => checkTogether(this.parts, [item], this.call.time, onChecked),
+      (checks) => done(checks.flatMap((check) => (check.ok ? [] : (check.failed ?? [])))),
+    );
+  }
+
+  private refuse(failed: readonly FailedItem[]): void {
+    this.parts.meter.count("murmur_transaction_conflicts_total", { outcome: "refused" });
+    const refusal = refusalWith(failed) as Failed;
+    // Who finds a name taken does not try again, and Redis' commands have turns of their own (server/redis/key-turns.ts).
+    const mayRunAgain = ({ wanted }: Item) => this.call.caller !== undefined || wanted.condition.kind === "versions";
+    const lost = this.items.filter((item) => isAmong(failed, item) && mayRunAgain(item));
+    if (lost.length === 0 || failed.some(({ kind }) => kind === "fenced")) this.done(refusal);
+    else this.turn.awaitNextRun(refusal, lost.map(keyOf), this.done);
+  }
+}
+
+function keyOf({ row, list, wanted }: Item): TurnKey {
+  return turnKeyOf(row, list === "checks", wanted.condition);
+}
+
+function isAmong(failed: readonly FailedItem[], item: Item): boolean {
+  return failed.some(({ list, index }) => list === item.list && index === item.index);
+}

@@ -1,0 +1,144 @@
+/**
+ * The turn of one request at its coordinator: for how long it waits, and for how long others wait for it.
+ */
+
+import { tokenOf } from "../../../util/hash.js";
+import type { RequestTime } from "../../../util/request-time.js";
+import type { CoordinatorParts, Failed } from "../../coordinator/coordinator.js";
+import type { NodeId } from "../../ports.js";
+import { placementOfRow } from "../../replica/rows.js";
+import type { Condition } from "../../rpc/agreement-messages.js";
+import type { Caller, TurnKey } from "../../rpc/turn-messages.js";
+import type { TurnReply, TurnRequest } from "./turn-queue.js";
+import type { Turns } from "./turns.js";
+
+/** A turn lapses after this time, or that of so many usual attempts: its node may be dead, or a key without a majority. */
+const HOLD_MS_MIN = 750;
+const HOLD_ATTEMPTS = 8;
+/** The bounds of the time for which others wait for a loser's next run. */
+const KEEP_MS_MIN = 20;
+const KEEP_MS_MAX = 1000;
+/** A refusal waits for this time, within a quarter and three quarters of its deadline. Later, clients ask another node. */
+const REFUSAL_WAIT_MS = 1500;
+
+type Status = Exclude<TurnReply["status"], "again">;
+
+interface TurnOrder {
+  readonly keys: readonly TurnKey[];
+  /** The nodes that may keep the queue, in the order of preference. */
+  readonly keepers: readonly NodeId[];
+  readonly time: RequestTime;
+  readonly caller?: Caller | undefined;
+}
+
+export function turnKeyOf(row: Uint8Array, isShared: boolean, condition?: Condition): TurnKey {
+  return { name: tokenOf(row).toString(36), isShared, seenUs: condition && seenUsOf(condition) };
+}
+
+/** The time of the latest version with which a condition holds, or 0 if it needs a key without a value. */
+export function seenUsOf(condition: Condition): number | undefined {
+  if (condition.kind === "versions") return condition.versions.reduce((most, { timeUs }) => Math.max(most, timeUs), 0);
+  if (condition.kind === "unchanged") return condition.version.timeUs;
+  return condition.kind === "absent" ? 0 : undefined;
+}
+
+/** Transactions overlap in any way, also across buckets. So all that have the same placement have the same keeper. */
+export function keepersOf(
+  { ring }: CoordinatorParts,
+  keys: readonly { readonly row: Uint8Array }[],
+): readonly NodeId[] {
+  return ring.writeOwnerSetsOf(Math.min(...keys.map(({ row }) => placementOfRow(row))), 0)[0] ?? [];
+}
+
+export class RequestTurn {
+  private readonly names: readonly string[];
+  private keys: readonly TurnKey[];
+  private held: { readonly keeper: NodeId; readonly number: number } | undefined;
+  /** When the last wait has ended, by the request's time. */
+  private beganMs = 0;
+
+  constructor(
+    private readonly turns: Turns,
+    private readonly order: TurnOrder,
+  ) {
+    this.keys = order.keys;
+    this.names = order.keys.map(({ name }) => name);
+  }
+
+  /** Waits for the turn, but leaves enough time for the attempt: one that is cut short has an unknown outcome. */
+  take(done: (status: Status) => void): void {
+    const { usualMs } = this.turns;
+    const { remainingMs, elapsedMs } = this.order.time;
+    const untilMs = elapsedMs + remainingMs - Math.max(remainingMs / 3, 2 * usualMs);
+    const holdMs = Math.min(remainingMs, Math.max(HOLD_MS_MIN, HOLD_ATTEMPTS * usualMs));
+    this.wait({ hasLost: false, holdMs }, untilMs, done);
+  }
+
+  /** From now on the queue does not call this request outdated. */
+  ignoreVersions(): void {
+    this.keys = this.keys.map((key) => ({ ...key, seenUs: undefined }));
+  }
+
+  /** Moves to the queue of all nodes, after an attempt has met a rival and given up its locks. */
+  onConflict(done: (status: Status) => void): void {
+    this.turns.noteContended(this.names);
+    if (this.keeper === this.held?.keeper) return done("granted");
+    this.end();
+    this.ignoreVersions();
+    this.take(done);
+  }
+
+  /** `madeUs` is the time of the version that the request has committed, and `unmet` are the keys that have stopped it. */
+  end(madeUs?: number, unmet: readonly TurnKey[] = []): void {
+    const { held, turns } = this;
+    if (held === undefined) return;
+    this.held = undefined;
+    if (madeUs !== undefined) turns.noteDuration(this.order.time.elapsedMs - this.beganMs);
+    turns.end(held.keeper, { kind: "end-turn", number: held.number, madeUs, unmet });
+  }
+
+  /** Holds a refusal back until it is worth the client's while to read again. Others have changed the keys `lost`. */
+  awaitNextRun<Refusal extends Failed>(
+    refusal: Refusal,
+    lost: readonly TurnKey[],
+    done: (refusal: Refusal) => void,
+  ): void {
+    const { time, caller } = this.order;
+    const names = lost.map(({ name }) => name);
+    this.turns.noteContended(names);
+    if (caller !== undefined) this.turns.announce(names);
+    const deadlineMs = time.elapsedMs + time.remainingMs;
+    const untilMs = Math.max(deadlineMs / 4, Math.min(REFUSAL_WAIT_MS, (3 * deadlineMs) / 4));
+    const answer = (status: Status) =>
+      done({ ...refusal, failure: { ...refusal.failure, turn: status === "late" ? "later" : "now" } });
+    if (time.elapsedMs >= untilMs) return answer("late");
+    const attemptMs = Math.max(this.turns.usualMs, time.elapsedMs - this.beganMs);
+    const holdMs = Math.min(KEEP_MS_MAX, KEEP_MS_MIN + 2 * (attemptMs + (caller?.runMs ?? 0)));
+    this.wait({ hasLost: true, holdMs }, untilMs, answer);
+  }
+
+  private get keeper(): NodeId {
+    return this.turns.keeperOf(this.names, this.order.keepers);
+  }
+
+  private wait(terms: Pick<TurnRequest, "hasLost" | "holdMs">, untilMs: number, done: (status: Status) => void): void {
+    const { turns, keeper, keys } = this;
+    const { time, caller } = this.order;
+    const number = turns.newNumber();
+    const waitMs = Math.max(0, untilMs - time.elapsedMs);
+    const timeoutMs = Math.max(1, waitMs + (time.remainingMs - waitMs) / 4);
+    this.held = { keeper, number };
+    turns.take(keeper, { kind: "take-turn", number, keys, caller, waitMs, ...terms }, timeoutMs, (reply) => {
+      // Without an answer the request goes ahead, as if there were no queue.
+      const status = reply?.status ?? "granted";
+      const hasMoved = reply?.status === "granted" && this.keeper !== keeper && time.elapsedMs < untilMs;
+      if (status === "again" || hasMoved) {
+        this.end();
+        return this.wait(terms, untilMs, done);
+      }
+      if (status !== "granted") this.held = undefined;
+      this.beganMs = time.elapsedMs;
+      done(status);
+    });
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * The queue in which requests for the same agreed keys wait for their turns. Safety does not depend on it, so a turn may
+ * be lost, doubled or ignored.
+ *
+ * An *attempt* waits until the attempts before it have ended. That alone would not help clients that read before they
+ * write: each commit would make all others read again, and all but one in vain. So a *loser*, whose condition has failed,
+ * waits here too, and only one at a time hears of its refusal. If its call has a name, the keys are then kept for that
+ * call's next run.
+ */
+
+import { Latches } from "../../../util/latches.js";
+import { TransientMap } from "../../../util/transient-map.js";
+import type { Cancel, Clock, NodeId } from "../../ports.js";
+import type { MessageOf } from "../../rpc/messages.js";
+import type { TurnKey } from "../../rpc/turn-messages.js";
+
+export type TurnRequest = MessageOf<"take-turn">;
+export type TurnReply = MessageOf<"turn-reply">;
+
+/** The most requests in the queue, and the most keys whose last versions it remembers. */
+const ENTRIES_MAX = 10_000;
+const VERSIONS_MAX = 10_000;
+/** After so many losers in a row have not come back, those behind them wait no longer: the product may be sold out. */
+const LAPSES_MAX = 3;
+
+interface Entry {
+  readonly id: string;
+  readonly from: NodeId;
+  readonly request: TurnRequest;
+  readonly keys: readonly TurnKey[];
+  /** It is undefined once the entry has its answer. */
+  reply: ((reply: TurnReply) => void) | undefined;
+  cancelTimer: Cancel;
+  isContended: boolean;
+  /** How many turns of losers have lapsed before this one since the last commit. */
+  lapses: number;
+}
+
+interface QueueParts {
+  readonly self: NodeId;
+  readonly clock: Pick<Clock, "nowMs" | "after">;
+  readonly later: (step: () => void) => void;
+}
+
+export class TurnQueue {
+  private readonly entries = new TransientMap<string, Entry>();
+  private readonly attempts = new Latches<Entry>();
+  /** The first loser of its keys also waits among the attempts, so that its client reads what those have written. */
+  private readonly losers = new Latches<Entry>();
+  /** The losers for whose next runs keys are kept, by the names of their calls. */
+  private readonly kept = new TransientMap<string, Entry>();
+  private readonly versions = new TransientMap<string, number>();
+
+  constructor(private readonly parts: QueueParts) {}
+
+  take(from: NodeId, request: TurnRequest, reply: (reply: TurnReply) => void): void {
+    const { clock } = this.parts;
+    const { number, caller, hasLost } = request;
+    const id = `${from} ${number}`;
+    if (this.entries.has(id)) return;
+    const keys = this.keysOf(request);
+    const isContended = keys.some(({ name }) => this.losers.isClaimed(name));
+    const cancelTimer = clock.after(request.waitMs, () => this.dismiss([entry], "late"));
+    const entry: Entry = { id, from, request, keys, reply, cancelTimer, isContended, lapses: 0 };
+    const former = caller && this.kept.get(caller.name);
+    this.entries.set(id, entry);
+    if (this.entries.size > ENTRIES_MAX) this.dismiss([entry], hasLost ? "outdated" : "late");
+    else if (hasLost) {
+      // The oldest call comes first, so one that had to be answered before its turn does not lose its place.
+      if (this.losers.add(entry, clock.nowMs() - (caller?.ageMs ?? 0))) this.enter(entry);
+    } else if (this.isOutdated(entry)) this.dismiss([entry], "outdated");
+    else this.enter(entry, former === undefined ? 0 : -1);
+    entry.isContended = true;
+    if (former !== undefined) this.remove([former]);
+  }
+
+  end(from: NodeId, { number, madeUs, unmet }: MessageOf<"end-turn">): void {
+    const entry = this.entries.get(`${from} ${number}`);
+    if (entry === undefined) return;
+    if (madeUs !== undefined) this.onCommitted(writtenBy(entry), madeUs);
+    for (const key of unmet) this.onUnmet(key);
+    this.dismiss([entry], "late");
+  }
+
+  /** A key without a value may have any version, so only the commits from now on tell that it has changed. */
+  private keysOf({ keys }: TurnRequest): TurnKey[] {
+    const dated = (key: TurnKey) => (key.seenUs === 0 ? { ...key, seenUs: this.versions.get(key.name) ?? 0 } : key);
+    return [...new Map(keys.map((key) => [key.name, dated(key)])).values()];
+  }
+
+  private isOutdated({ keys }: Entry): boolean {
+    return keys.some(({ name, seenUs }) => seenUs !== undefined && seenUs < (this.versions.get(name) ?? 0));
+  }
+
+  private onCommitted(written: readonly TurnKey[], madeUs: number): void {
+    for (const { name } of written) {
+      this.versions.set(name, madeUs);
+      if (this.versions.size > VERSIONS_MAX) this.versions.deleteOldest();
+    }
+    const outdated = this.attempts.waitingFor(written).filter((one) => !one.request.hasLost && this.isOutdated(one));
+    this.dismiss(outdated, "outdated");
+    for (const loser of this.losers.waitingFor(written)) loser.lapses = 0;
+    // A loser without a name cannot be recognized. But by now it has either committed, or lost again.
+    this.remove(this.losers.holdersOf(written).filter(({ reply }) => reply === undefined));
+  }
+
+  /** A write that took no turn here has changed the key. Attempts with the same condition need not find out one by one. */
+  private onUnmet(key: TurnKey): void {
+    const isAlike = ({ name, seenUs }: TurnKey) => name === key.name && seenUs !== undefined && seenUs === key.seenUs;
+    const alike = this.attempts
+      .waitingFor([key])
+      .filter(({ request }) => !request.hasLost && request.keys.some(isAlike));
+    this.dismiss(alike, "outdated");
+  }
+
+  private enter(entry: Entry, rank = 0): void {
+    if (this.attempts.add(entry, rank)) this.grant(entry);
+  }
+
+  private grant(entry: Entry): void {
+    const { hasLost, caller, holdMs } = entry.request;
+    entry.cancelTimer();
+    entry.cancelTimer = this.parts.clock.after(holdMs, () => this.onLapsed(entry));
+    this.answer(entry, "granted");
+    if (!hasLost) return;
+    if (caller !== undefined) this.kept.set(caller.name, entry);
+    else for (const next of this.attempts.remove([entry])) this.grant(next);
+  }
+
+  private onLapsed(entry: Entry): void {
+    const { from, request } = entry;
+    if (request.hasLost) {
+      const behind = this.losers.waitingFor(entry.keys);
+      for (const loser of behind) loser.lapses++;
+      const weary = behind.filter(({ lapses }) => lapses >= LAPSES_MAX);
+      this.dismiss([entry, ...weary], "outdated");
+    } else if (from === this.parts.self) this.remove([entry]);
+    else {
+      // If its node has died, each of its other requests would hold up the queue for as long again.
+      const others = [...this.entries.values()].filter((other) => other.from === from && other.reply !== undefined);
+      this.dismiss([entry, ...others], "again");
+    }
+  }
+
+  private dismiss(entries: readonly Entry[], status: TurnReply["status"]): void {
+    for (const entry of entries) this.answer(entry, status);
+    this.remove(entries);
+  }
+
+  private answer(entry: Entry, status: TurnReply["status"]): void {
+    const { reply, isContended } = entry;
+    entry.reply = undefined;
+    if (reply !== undefined) this.parts.later(() => reply({ kind: "turn-reply", status, isContended }));
+  }
+
+  private remove(entries: readonly Entry[]): void {
+    if (entries.length === 0) return;
+    for (const entry of entries) {
+      const { caller } = entry.request;
+      entry.cancelTimer();
+      this.entries.delete(entry.id);
+      if (caller !== undefined && this.kept.get(caller.name) === entry) this.kept.delete(caller.name);
+    }
+    for (const next of this.attempts.remove(entries)) this.grant(next);
+    for (const next of this.losers.remove(entries.filter(({ request }) => request.hasLost))) this.enter(next);
+  }
+}
+
+function writtenBy({ keys }: Entry): TurnKey[] {
+  return keys.filter(({ isShared }) => !isShared);
+}

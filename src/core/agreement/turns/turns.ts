@@ -1,0 +1,146 @@
+/**
+ * Chooses the queue (turn-queue.ts) in which a request waits, and reaches it.
+ *
+ * That is this node's own queue, which costs no message, unless one of the keys has had a conflict lately. Then all nodes
+ * ask the same one, the *keeper*. It only hands out turns: each request stays with its coordinator, so the death of a
+ * keeper leaves no outcome unknown.
+ */
+
+import { TransientMap } from "../../../util/transient-map.js";
+import type { CoordinatorParts } from "../../coordinator/coordinator.js";
+import type { NodeId } from "../../ports.js";
+import type { MessageOf } from "../../rpc/messages.js";
+import type { Rpc } from "../../rpc/rpc.js";
+import { TurnQueue, type TurnReply, type TurnRequest } from "./turn-queue.js";
+
+/** For how long a key counts as contended, and how many keys do at most. */
+const CONTENDED_MS = 3000;
+const CONTENDED_MAX = 10_000;
+/** The least time between two announcements of contended keys to all nodes. */
+const ANNOUNCE_MS = 250;
+/** How often a request that waits looks whether its keeper is still up. */
+const WATCH_MS = 100;
+/** The weight of the latest attempt in the usual time of attempts. */
+const LATEST_SHARE = 0.25;
+
+export interface TurnPeers {
+  readonly rpc: Pick<Rpc, "call" | "tell">;
+  readonly others: readonly NodeId[];
+  /** Whether a peer is connected and has the ability `turns`. */
+  readonly isAble: (node: NodeId) => boolean;
+}
+
+type TurnParts = Pick<CoordinatorParts, "self" | "clock" | "later" | "isAlive">;
+
+export class Turns {
+  private readonly queue: TurnQueue;
+  /** How long this node's recent commits have taken from the beginning of their turns. */
+  usualMs = 0;
+  private readonly contendedUntil = new TransientMap<string, number>();
+  /** The calls for whose next runs another node keeps the keys, as it has told this one. */
+  private readonly expected = new TransientMap<string, NodeId>();
+  private announcedMs = Number.NEGATIVE_INFINITY;
+  private lastNumber: number;
+
+  /** Without `peers`, all requests wait in this node's queue. */
+  constructor(
+    private readonly parts: TurnParts,
+    private readonly peers?: TurnPeers,
+  ) {
+    this.queue = new TurnQueue(parts);
+    // A keeper may still have turns of this node's former process.
+    this.lastNumber = Math.max(0, Math.floor(parts.clock.wallMs())) * 100;
+  }
+
+  onRequest(
+    from: NodeId,
+    request: MessageOf<"take-turn" | "end-turn" | "contended-keys">,
+    reply: (reply: TurnReply) => void,
+  ): void {
+    if (request.kind === "take-turn") this.queue.take(from, request, reply);
+    else if (request.kind === "end-turn") this.queue.end(from, request);
+    else this.noteContended(request.names);
+  }
+
+  newNumber(): number {
+    return ++this.lastNumber;
+  }
+
+  noteDuration(durationMs: number): void {
+    this.usualMs += (durationMs - this.usualMs) * (this.usualMs === 0 ? 1 : LATEST_SHARE);
+  }
+
+  noteContended(names: readonly string[]): void {
+    for (const name of names) {
+      this.contendedUntil.set(name, this.parts.clock.nowMs() + CONTENDED_MS);
+      if (this.contendedUntil.size > CONTENDED_MAX) this.contendedUntil.deleteOldest();
+    }
+  }
+
+  /** Tells all nodes of contended keys, since one whose requests always win would never notice. */
+  announce(names: readonly string[]): void {
+    const nowMs = this.parts.clock.nowMs();
+    if (nowMs < this.announcedMs + ANNOUNCE_MS) return;
+    this.announcedMs = nowMs;
+    for (const peer of this.peers?.others ?? []) {
+      if (this.isUsable(peer)) this.peers?.rpc.tell(peer, { kind: "contended-keys", names });
+    }
+  }
+
+  keeperOf(names: readonly string[], candidates: readonly NodeId[]): NodeId {
+    const { self } = this.parts;
+    if (!names.some((name) => this.isContended(name))) return self;
+    return candidates.find((node) => node === self || this.isUsable(node)) ?? self;
+  }
+
+  /** `done` is called once. It gets undefined if the keeper has refused, or was silent for `timeoutMs`. */
+  take(keeper: NodeId, request: TurnRequest, timeoutMs: number, done: (reply?: TurnReply) => void): void {
+    const { self, clock } = this.parts;
+    const contended = request.keys.flatMap(({ name }) => (this.isContended(name) ? name : []));
+    const onReply = (reply?: TurnReply) => {
+      // Requests that take turns have no conflicts, so their keys stay contended for as long as they have to wait.
+      if (reply?.isContended) this.noteContended(contended);
+      done(reply);
+    };
+    if (keeper === self) return this.queue.take(self, request, onReply);
+    const call = request.caller?.name ?? "";
+    const isExpected = this.expected.get(call) === keeper && !request.hasLost;
+    this.expected.delete(call);
+    // Such a call has its turn already, and all others would wait for this round trip.
+    if (isExpected) {
+      this.peers?.rpc.tell(keeper, request);
+      return onReply({ kind: "turn-reply", status: "granted", isContended: true });
+    }
+    let isOver = false;
+    const end = (reply?: TurnReply) => {
+      if (isOver) return;
+      isOver = true;
+      cancelWatch();
+      if (reply?.status === "granted" && request.hasLost && call !== "") {
+        this.expected.set(call, keeper);
+        clock.after(request.holdMs, () => this.expected.delete(call));
+      }
+      onReply(reply);
+    };
+    const watch = () => {
+      if (this.isUsable(keeper)) cancelWatch = clock.after(WATCH_MS, watch);
+      else end({ kind: "turn-reply", status: "again", isContended: true });
+    };
+    let cancelWatch = clock.after(WATCH_MS, watch);
+    this.peers?.rpc.call(keeper, request, timeoutMs, (reply) => end(reply?.kind === "turn-reply" ? reply : undefined));
+  }
+
+  end(keeper: NodeId, request: MessageOf<"end-turn">): void {
+    if (keeper === this.parts.self) this.queue.end(keeper, request);
+    else if (this.peers?.isAble(keeper)) this.peers.rpc.tell(keeper, request);
+  }
+
+  private isContended(name: string): boolean {
+    const untilMs = this.contendedUntil.get(name);
+    return untilMs !== undefined && untilMs > this.parts.clock.nowMs();
+  }
+
+  private isUsable(peer: NodeId): boolean {
+    return this.peers?.isAble(peer) === true && this.parts.isAlive(peer);
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * The messages by which coordinators take turns on contended keys (core/agreement/turns/). They need the ability `turns`.
+ */
+import { message } from "./declaration.js";
+import { bool, list, milliseconds, oneOf, optional, struct, type TypeOf, text, u53 } from "./fields.js";
+
+const turnKey = struct({
+  /** A hash of the row. */
+  name: text,
+  isShared: bool,
+  /** The time of the version that the request's condition needs, if it has one. It is 0 for a key without a value. */
+  seenUs: optional(u53),
+});
+
+/** A call of a client that reads, computes and writes, and runs again if it is refused. */
+const caller = struct({
+  name: text,
+  /** For how long the call has tried since its first run. */
+  ageMs: milliseconds,
+  /** How long its last run took to read and compute. */
+  runMs: milliseconds,
+});
+
+/** Turns save work, so an overloaded node does not refuse them. */
+const TRAITS = { lane: "small", work: "control", isForAnyLayout: true } as const;
+
+export const TURN_MESSAGES = {
+  "take-turn": message({ code: 112, ...TRAITS, reply: "turn-reply" }).of({
+    /** The sender's number for this turn. */
+    number: u53,
+    keys: list(turnKey),
+    /** Whether the request has been refused, and waits for the turn of its client's next run. */
+    hasLost: bool,
+    caller: optional(caller),
+    waitMs: milliseconds,
+    /** After how long the turn lapses. */
+    holdMs: milliseconds,
+  }),
+  "turn-reply": message({ code: 113, lane: "small" }).of({
+    /**
+     * - `granted`: the request has the turn. With the others it has left the queue.
+     * - `outdated`: a key seems to have a later version than its condition needs. A loser need not wait any longer.
+     * - `late`: it has waited for as long as it may.
+     * - `again`: its sender seemed dead, and has to ask anew.
+     */
+    status: oneOf(["granted", "outdated", "late", "again"]),
+    /** Whether others have wanted the same keys. */
+    isContended: bool,
+  }),
+  /** Ends a turn, or the wait for it. */
+  "end-turn": message({ code: 114, ...TRAITS }).of({
+    number: u53,
+    /** The time of the version that the request has committed. */
+    madeUs: optional(u53),
+    /** The keys whose conditions have failed. */
+    unmet: list(turnKey),
+  }),
+  /** Asks a coordinator to take turns on these keys, although it has met no conflict itself. */
+  "contended-keys": message({ code: 115, ...TRAITS }).of({ names: list(text) }),
+};
+
+export type TurnKey = TypeOf<typeof turnKey>;
+export type Caller = TypeOf<typeof caller>;
