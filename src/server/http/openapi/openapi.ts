@@ -24,6 +24,7 @@ import {
   BATCH_ANSWER_SCHEMA,
   BEGAN_PARAMETER,
   batchSchema,
+  CALL_PARAMETER,
   CHANGED_SCHEMA,
   CONTEXT_PARAMETER,
   COUNT_SCHEMA,
@@ -210,7 +211,15 @@ function read(summary: string): Json {
 function put(limits: Limits): Json {
   return {
     summary: "Stores a value.",
-    parameters: [...queryParameters("put"), CONTEXT_PARAMETER, ID_PARAMETER, BEGAN_PARAMETER, CREATES, IF_MATCH],
+    parameters: [
+      ...queryParameters("put"),
+      CONTEXT_PARAMETER,
+      ID_PARAMETER,
+      BEGAN_PARAMETER,
+      CREATES,
+      IF_MATCH,
+      CALL_PARAMETER,
+    ],
     requestBody: {
       required: true,
       description: `JSON or any other bytes, at most ${limits.valueBytesMax}. Its Content-Type is stored with it.`,

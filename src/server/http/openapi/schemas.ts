@@ -436,6 +436,11 @@ export const ID_PARAMETER = headerParameter(
   "An idempotency key that the client chooses for this write of this key, so that a retry counts once, at any node.",
 );
 
+export const CALL_PARAMETER = headerParameter(
+  "Murmur-Call",
+  "For a call that reads and writes again after a 412: its name, the milliseconds since its first write, and those of its last read and computation, with spaces between them. Such calls take turns, and a 412 has `Murmur-Turn: now` or `later`.",
+);
+
 /** The header `Murmur-Began`, with which a write of a register may be repeated. */
 export const BEGAN_PARAMETER = headerParameter(
   "Murmur-Began",

@@ -10,6 +10,7 @@ import { TRANSACTION_ITEM_FIELDS } from "../routes/transaction-request.js";
 import {
   BATCH_ANSWER_SCHEMA,
   BEGAN_PARAMETER,
+  CALL_PARAMETER,
   headerParameter,
   itemSchema,
   type Json,
@@ -56,6 +57,7 @@ export function transactionOperation(limits: Limits, writeProblems: readonly Pro
         "Names the transaction, so that a retry counts once and learns the outcome, at any node.",
       ),
       BEGAN_PARAMETER,
+      CALL_PARAMETER,
     ],
     requestBody: {
       required: true,
@@ -91,6 +93,11 @@ function bodySchema(limits: Limits): Json {
       reads: listOf("TransactionRead", TRANSACTION_ITEM_FIELDS.reads),
       timeoutMs: { type: "number", minimum: 1, maximum: limits.requestDeadlineMsMax },
       values: { ...VALUES_SCHEMA, description: VALUES_TEXT },
+      onlyWait: {
+        type: "boolean",
+        description:
+          "true: changes nothing, and goes on waiting after a 412 with `Murmur-Turn: later`. The answer is 412.",
+      },
       firstAttempt: {
         type: "boolean",
         description:

@@ -59,15 +59,18 @@ const LISTS: readonly List[] = ["writes", "checks", "reads"];
 export function parseTransaction(edge: Edge, body: Uint8Array, idKey: string | undefined): ParsedTransaction | Problem {
   return catchRefusal(() => {
     const fields = fieldsOf(parsedJson(body), "");
-    checkNames("", fields, [...LISTS, "timeoutMs", "firstAttempt", "values"]);
+    checkNames("", fields, [...LISTS, "timeoutMs", "firstAttempt", "values", "onlyWait"]);
     checkLists(edge, fields);
-    const { timeoutMs, firstAttempt: isFirst = false } = fields;
+    const { timeoutMs, firstAttempt: isFirst = false, onlyWait: onlyWaits = false } = fields;
     if (typeof isFirst !== "boolean") throw refusal("firstAttempt", "takes true or false");
+    if (typeof onlyWaits !== "boolean") throw refusal("onlyWait", "takes true or false");
     const parser = new BatchParser(edge, { timeoutMs }, { idKey: undefined });
     const reads = itemsOf(edge, fields, "reads", (item, place) => parser.read(item, place));
     const writes = itemsOf(edge, fields, "writes", (item, place) => writeOf(parser, item, place));
     const keeping = writes.filter((_, index) => (fields.writes as Fields[])[index]?.ttl === "keep");
     const checks = itemsOf(edge, fields, "checks", (item, place) => checkOf(edge, parser, item, place));
+    if (onlyWaits && (writes.length === 0 || idKey !== undefined))
+      throw refusal("onlyWait", "needs the writes of the refused transaction, and no Idempotency-Key");
     const id = idKey === undefined ? undefined : idOf(idKey, fields);
     const transaction = {
       reads,
@@ -76,6 +79,7 @@ export function parseTransaction(edge: Edge, body: Uint8Array, idKey: string | u
       checks,
       id,
       isFirst,
+      onlyWaits,
       deadlineMs: parser.deadlineMs,
       values: valueFormIn(fields),
     };

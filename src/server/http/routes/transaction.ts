@@ -27,6 +27,7 @@ import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { refuse, sendProblem, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
+import { callerOf, turnHeader } from "../turn-headers.js";
 import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
 import { bodyEncodingRefusal } from "./write-key.js";
 
@@ -50,6 +51,8 @@ function begin(edge: Edge, request: HttpRequest, response: HttpResponse): Proble
   if (idKey instanceof Problem) return idKey;
   const attempt = attemptOf(headers, { repeatedMs: undefined });
   if (attempt instanceof Problem) return attempt;
+  const caller = callerOf(headers);
+  if (caller instanceof Problem) return caller;
   const beganMs = attempt && Math.floor(attempt.begunUs / US_PER_MS);
   const bytesMax = edge.limits.batchBytesMax;
   const bodyBytes = expectedBytes(headers, bytesMax);
@@ -58,7 +61,7 @@ function begin(edge: Edge, request: HttpRequest, response: HttpResponse): Proble
   readBody(edge, request, response, { what: "a transaction", bytesMax }, (body) => {
     if (body === undefined) return edge.leave(bodyBytes);
     const parsed = admitted(edge, request, parseTransaction(edge, body, idKey));
-    if (!(parsed instanceof Problem)) return run(edge, response, { ...parsed, beganMs }, bodyBytes);
+    if (!(parsed instanceof Problem)) return run(edge, response, { ...parsed, beganMs, caller }, bodyBytes);
     edge.leave(bodyBytes);
     sendProblem(edge, response, parsed);
   });
@@ -153,10 +156,10 @@ function sendFailure(
   items: readonly FailedItem[],
 ): void {
   const attempt = beganMs === undefined ? undefined : { begunUs: beganMs * US_PER_MS, repeatedMs: undefined };
-  const problem = problemOf(failure, clockHeader(edge, attempt, true));
+  const problem = problemOf(failure, [...clockHeader(edge, attempt, true), ...turnHeader(failure)]);
   if (problem.status !== 412) return sendProblem(edge, response, problem);
   const failed = items.map(({ list, index, detail }) => ({ list, index, detail }));
   const remembered = id !== undefined && !isFirst && writes.length > 0;
   const body = JSON.stringify({ ...JSON.parse(problem.toJson()), failed, remembered });
-  sendText(edge, response, problem.status, "application/problem+json", body);
+  sendText(edge, response, problem.status, "application/problem+json", body, turnHeader(failure));
 }

@@ -43,6 +43,7 @@ import { expectedBytes, readBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
 import { sendProblem, sendTogether } from "../server/responses.js";
+import { callerOf, turnHeader } from "../turn-headers.js";
 import { sendFailure } from "./read-key.js";
 
 const parsePutQuery = rememberingParser("put");
@@ -127,7 +128,7 @@ export function remove(call: HttpCall): Problem | undefined {
 function write(
   { edge, response, address }: HttpCall,
   query: KeyQuery,
-  { context, sawNothing, takesLatest, attempt, condition, idKey }: HeaderOptions,
+  { context, sawNothing, takesLatest, attempt, condition, caller, idKey }: HeaderOptions,
   op: Op,
   bodyBytes: number,
 ): void {
@@ -147,6 +148,7 @@ function write(
     takesLatest,
     attempt,
     condition,
+    caller,
     fence,
     id,
     stampUs,
@@ -158,7 +160,8 @@ function write(
     edge.leave(bodyBytes);
     edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     const clock = clockHeader(edge, attempt, !outcome.ok);
-    if (!outcome.ok) return sendFailure(edge, response, outcome.failure, owner, clock);
+    if (!outcome.ok)
+      return sendFailure(edge, response, outcome.failure, owner, [...clock, ...turnHeader(outcome.failure)]);
     edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
     if (isPostKind(op.kind) && !isMinimal) answerChanged(edge, response, owner, op.kind, outcome);
     else answerStored(edge, response, owner, outcome, clock);
@@ -219,6 +222,7 @@ export function bodyEncodingRefusal(headers: IncomingHttpHeaders): Problem | und
 /** Options of a write that its headers give. */
 interface HeaderOptions extends Pick<WriteRequest, "context" | "sawNothing" | "takesLatest" | "attempt" | "condition"> {
   readonly idKey: string | undefined;
+  readonly caller: WriteRequest["caller"];
 }
 
 /**
@@ -248,5 +252,7 @@ function headerOptionsOf(
   if (attempt instanceof Problem) return attempt;
   const condition = conditionOf(headers, owner, edge.bucket(address.bucket));
   if (condition instanceof Problem) return condition;
-  return { context: seen.context, sawNothing: seen.sawNothing, idKey, attempt, condition };
+  const caller = condition === undefined ? undefined : callerOf(headers);
+  if (caller instanceof Problem) return caller;
+  return { context: seen.context, sawNothing: seen.sawNothing, idKey, attempt, condition, caller };
 }

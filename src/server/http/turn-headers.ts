@@ -1,0 +1,21 @@
+/**
+ * The headers of calls that read, compute and write, and take turns with others on the same keys (core/agreement/turns/).
+ */
+import type { IncomingHttpHeaders } from "node:http";
+import type { Failure } from "../../core/coordinator/coordinator.js";
+import type { Caller } from "../../core/rpc/turn-messages.js";
+import { badRequest, type Problem } from "./problem.js";
+
+export function callerOf(headers: IncomingHttpHeaders): Caller | undefined | Problem {
+  const text = headers["murmur-call"];
+  if (text === undefined) return undefined;
+  const [, name, ageMs, runMs] = /^([\w-]{1,64}) (\d{1,9}) (\d{1,9})$/.exec(String(text)) ?? [];
+  if (name !== undefined) return { name, ageMs: Number(ageMs), runMs: Number(runMs) };
+  return badRequest(
+    "Murmur-Call takes a name of up to 64 letters and digits, and the milliseconds since the call's first write and of its last run, as in `c7 0 12`",
+  );
+}
+
+export function turnHeader({ turn }: Failure): string[] {
+  return turn === undefined ? [] : ["Murmur-Turn", turn];
+}
