@@ -1,6 +1,7 @@
 /**
  * The class behind `client.bucket(name)`: turns each call into an HTTP request, and the answer into a result.
  */
+
 import { keyPath } from "../util/network.js";
 import {
   checkBucket,
@@ -16,6 +17,7 @@ import {
   ttlOf,
   versionOf,
 } from "./arguments.js";
+import { type CallTurn, withTurn } from "./call-turns.js";
 import { countdown, learnBuckets, writeRefusalOfOldNode } from "./cluster-call.js";
 import { addMany, IncrementCoalescer } from "./coalesced-increments.js";
 import { type ReadKey, readField, readHas, readSize } from "./collection-parts.js";
@@ -82,7 +84,6 @@ import type {
   UpdateOptions,
   WriteResult,
 } from "./options.js";
-import { backoffMs } from "./retry.js";
 import type { ClientParts } from "./shared.js";
 import { spoiledRead } from "./transactions/slips.js";
 import {
@@ -97,7 +98,7 @@ import {
   readOf,
   resultOf,
 } from "./values.js";
-import { pause, withRetries } from "./waiting.js";
+import { withRetries } from "./waiting.js";
 
 type Reject = (reason: unknown) => void;
 
@@ -184,7 +185,16 @@ export class ClientBucket implements Bucket {
     options: UpdateOptions = NO_OPTIONS,
   ): Promise<Value | undefined> {
     checkOptions("update", options);
-    const { levels, limits, world } = this.shared;
+    return await withTurn(this.shared, options, (turn) => this.updateInTurn(key, change, options, turn));
+  }
+
+  private async updateInTurn<Value>(
+    key: string,
+    change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
+    options: UpdateOptions,
+    turn: CallTurn,
+  ): Promise<Value | undefined> {
+    const { levels, world } = this.shared;
     const { signal } = options;
     const address = { bucket: this.name, key, sort: options.sort };
     for (let tries = 1; ; tries++) {
@@ -201,17 +211,21 @@ export class ClientBucket implements Bucket {
           withIdempotencyKey<CreateOptions>(options).idempotencyKey,
           world.random,
         );
-        const writing = { ...options, contentType, idempotencyKey, ...conditionOf(read.version) };
-        const written = withRetries(world, signal, () => this.putValue(key, bytes, writing));
-        // Unlike `create`, an update that has created its key changes it again when it is repeated.
-        const noted = FunctionScope.noteWrite(this.shared, written, () => coveringKeys([address]));
-        if ((await ifMet(noted, read.version !== undefined)) !== undefined) return next;
+        const writing = { ...options, contentType, idempotencyKey, turn, ...conditionOf(read.version) };
+        if (await turn.beforeWrite([address], [address])) {
+          const written = withRetries(world, signal, () => this.putValue(key, bytes, writing));
+          // Unlike `create`, an update that has created its key changes it again when it is repeated.
+          const noted = FunctionScope.noteWrite(this.shared, written, () => coveringKeys([address]));
+          if ((await ifMet(noted, read.version !== undefined)) !== undefined) {
+            turn.onCommitted();
+            return next;
+          }
+        }
         if (scope.spoiled !== undefined) throw spoiledRead("update", scope.spoiled);
       } finally {
         scope.close();
       }
-      // Others are changing the key too: a random wait lets one after the other do it.
-      await FunctionScope.noteRequest(pause(world, backoffMs(tries, limits, world.random), signal));
+      await FunctionScope.noteRequest(turn.beforeNextRun(tries));
     }
   }
 

@@ -27,6 +27,7 @@ import { runBatch } from "./batch.js";
 import { checkedBatch } from "./batch-checks.js";
 import type { BatchOptions, BatchResult, SingleBatchResult } from "./batch-types.js";
 import { ClientBucket } from "./bucket.js";
+import { CallQueue } from "./call-turns.js";
 import { learnNow } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
@@ -241,6 +242,7 @@ export class MurmurClient {
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),
       locks: new Locks(world),
+      callQueue: new CallQueue(),
       watches: new Watches(),
       feedAdmission: { ...this.admission(() => this.isClosed), retries: new TokenBucket(limits.retryTokensMax) },
       lockAdmission: this.admission(() => this.isDisconnected),

@@ -45,14 +45,17 @@ export interface Call {
   onFailed(reason: unknown): void;
 }
 
-export type CallBounds = Pick<CallOptions, "timeoutMs" | "signal">;
+export type CallBounds = Pick<CallOptions, "timeoutMs" | "signal"> & {
+  /** The turn of the `transaction` or `update` whose write this is: see call-turns.ts. */
+  readonly turn?: { named(call: Call): Call };
+};
 
 /** Begins a call. Throws if it is aborted already, if its timeout is not valid, or if the client takes no more calls. */
-export function begin(parts: ClientParts, call: Call, { timeoutMs, signal }: CallBounds): void {
+export function begin(parts: ClientParts, call: Call, { timeoutMs, signal, turn }: CallBounds): void {
   const checkedMs = checkedTimeout(timeoutMs ?? parts.timeoutMs);
   if (signal?.aborted) throw signal.reason;
   parts.admit();
-  new Operation(parts, call, checkedMs, signal).begin();
+  new Operation(parts, turn !== undefined && call.isWrite ? turn.named(call) : call, checkedMs, signal).begin();
 }
 
 /**

@@ -5,6 +5,7 @@
 import type { TokenBucket } from "../util/token-bucket.js";
 import type { TransientSet } from "../util/transient-map.js";
 import type { Levels } from "./arguments.js";
+import type { CallQueue } from "./call-turns.js";
 import type { ClusterClock } from "./cluster-clock.js";
 import type { Contexts } from "./contexts.js";
 import type { Watches } from "./feed/shared-reader.js";
@@ -47,6 +48,7 @@ export interface ClientParts extends Admission {
   /** The calls are made for many callers at once, so a trace counts them to none. */
   readonly isBackground?: boolean;
   readonly locks: Locks;
+  readonly callQueue: CallQueue;
   readonly watches: Watches;
   /** Feeds and watches wait and retry without end, so they use up neither the places nor the retries of other calls. */
   readonly feedAdmission: Admission & Pick<ClientParts, "retries">;

@@ -55,6 +55,32 @@ describe("transactions on a node", () => {
     assert.equal((await db.transact({ writes: [] })).ok, true);
   });
 
+  test("transactions and updates of one key take turns, so each function runs about twice", async () => {
+    let runs = 0;
+    const next = (number = 0) => {
+      runs++;
+      return number + 1;
+    };
+    const order = (index: number) =>
+      db.transaction(async (tx) => {
+        tx.put(bucket, "orders", next((await tx.get<number>(bucket, "orders")).value));
+        tx.put(bucket, `order${index}`, 1);
+      });
+    await Promise.all(
+      Array.from({ length: 20 }, (_, index) => [order(index), db.bucket(bucket).update("visits", next)]).flat(),
+    );
+    assert.deepEqual(await valuesOf("orders", "visits"), [20, 20]);
+    assert.ok(runs <= 100, `${runs} runs`);
+  });
+
+  test("a request that only waits for its turn writes nothing", async () => {
+    const body = { writes: [{ bucket, key: "awaited", value: "MQ==" }], onlyWait: true };
+    assert.match((await post(body, { "Murmur-Call": "c7 0 12" })).detail, /only waited/);
+    assert.match((await post(body, { "Murmur-Call": "c7 -1" })).detail, /^Murmur-Call takes/);
+    assert.match((await post(body, { "Idempotency-Key": "k" })).detail, /onlyWait/);
+    assert.deepEqual(await valuesOf("awaited"), [undefined]);
+  });
+
   test("a call that is repeated under its name has the outcome of the first", async () => {
     const create = (idempotencyKey: string, value = 1) =>
       db.transact({ writes: [{ bucket, key: "once", value, ifAbsent: true }] }, { idempotencyKey });
@@ -220,6 +246,25 @@ describe("transactions whose answers are lost", () => {
     assert.deepEqual(
       node.asked.map(({ body }) => JSON.parse(String(body)).firstAttempt),
       [true, false, false, false, false, false],
+    );
+  });
+
+  test("a refused call stays in the nodes' queue under one name, and runs again when it is its turn", async (context) => {
+    const { db, node } = await start(context);
+    const advice = ["later", "later", "now"];
+    node.instead = (_, response) => {
+      const turn = advice.shift();
+      if (turn !== undefined) response.setHeader("Murmur-Turn", turn);
+      if (turn !== undefined) return problem(response, 412, "precondition-failed", { failed: [] });
+      response.end(JSON.stringify({ results: [{ status: 204, context: "" }] }));
+      return true;
+    };
+    await db.transaction((tx) => tx.put(bucket, "a", 1));
+    const waits = node.asked.map(({ body }) => JSON.parse(String(body)).onlyWait === true);
+    assert.deepEqual(waits, [false, true, true, false]);
+    assert.match(
+      [...new Set(node.asked.map(({ headers }) => String(headers["murmur-call"]).split(" ")[0]))].join(),
+      /^[0-9a-f]{32}$/,
     );
   });
 

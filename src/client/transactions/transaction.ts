@@ -3,16 +3,17 @@
  * that it has read become the conditions of one request. If one of them has changed, the function runs again.
  */
 import { ClientBucket } from "../bucket.js";
+import { type CallTurn, withTurn } from "../call-turns.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { coveringKeys, FunctionScope } from "../function-scope.js";
 import type { CallBounds } from "../operation.js";
 import type { Bucket, KeyOrCell } from "../options.js";
-import { backoffMs } from "../retry.js";
 import { SchemaBucket } from "../schema.js";
 import type { ClientParts } from "../shared.js";
 import { expiryOf, siblingOf } from "../values.js";
-import { atMost, pause } from "../waiting.js";
+import { atMost } from "../waiting.js";
 import { checkedKey, checkedKeys, checkFields, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
+import { stayQueued } from "./queued-commit.js";
 import { commit, readTogether, type Stored } from "./requests.js";
 import { forgottenAwait, guardedRead, guardedReads, spoiledRead } from "./slips.js";
 import type {
@@ -49,20 +50,22 @@ async function runUntilCommitted<Result>(
   if (typeof runsMax !== "number" || !(runsMax >= 1))
     throw badRequest(`runsMax is a number from 1, not ${String(runsMax)}`);
   if (signal?.aborted) throw signal.reason;
-  let expected: readonly TransactionKey[] = [];
-  for (let runs = 1; ; runs++) {
-    const run = new Run(shared, { timeoutMs, signal });
-    // If the outcome of the commit is unknown, this throws, and the function does not run again.
-    const outcome = await run.perform(work, expected);
-    if (outcome?.status === "rejected") throw outcome.reason;
-    if (outcome !== undefined) return outcome.value;
-    if (runs >= runsMax) {
-      const detail = `what the transaction had read was changed in each of its ${runs} runs (runsMax), so it is not committed`;
-      throw new MurmurError({ code: "conflict", detail });
+  return await withTurn(shared, options, async (turn) => {
+    let expected: readonly TransactionKey[] = [];
+    for (let runs = 1; ; runs++) {
+      const run = new Run(shared, { timeoutMs, signal }, turn, runs >= runsMax);
+      // If the outcome of the commit is unknown, this throws, and the function does not run again.
+      const outcome = await run.perform(work, expected);
+      if (outcome?.status === "rejected") throw outcome.reason;
+      if (outcome !== undefined) return outcome.value;
+      if (runs >= runsMax) {
+        const detail = `what the transaction had read was changed in each of its ${runs} runs (runsMax), so it is not committed`;
+        throw new MurmurError({ code: "conflict", detail });
+      }
+      expected = run.keysRead();
+      await turn.beforeNextRun(runs);
     }
-    expected = run.keysRead();
-    await pause(shared.world, backoffMs(runs, shared.limits, shared.world.random), signal);
-  }
+  });
 }
 
 interface Fetched {
@@ -90,6 +93,8 @@ class Run implements Transaction {
   constructor(
     private readonly shared: ClientParts,
     private readonly bounds: CallBounds,
+    private readonly turn: CallTurn,
+    private readonly isLast: boolean,
   ) {
     // The function must see its own write outside the transaction, also of a key that was fetched before it began.
     this.scope = new FunctionScope(shared, (covers) => {
@@ -227,13 +232,18 @@ class Run implements Transaction {
     const conditions = new Map([...this.seen].map(([name, fetched]) => [name, checkOf(fetched)]));
     const writes = [...written].map(([name, write]) => ({ ...write, ...conditions.get(name) }));
     const checks = [...conditions].flatMap(([name, check]) => (written.has(name) ? [] : check));
-    const committed = commit(this.shared, { writes, checks }, this.bounds);
+    const { shared, bounds, turn, isLast } = this;
+    // That a run is outdated is a guess, which must not end the call.
+    if (writes.length > 0 && !(await turn.beforeWrite(this.keysRead(), writes)) && !isLast) return false;
+    const inTurn = { ...bounds, turn };
+    const committed = commit(shared, { writes, checks }, inTurn);
     // This transaction may itself run in the function of another.
-    return (
-      await FunctionScope.noteWrite(this.shared, committed, (result) =>
-        coveringKeys(result?.ok === false ? [] : writes),
-      )
-    ).ok;
+    const { ok } = await FunctionScope.noteWrite(shared, committed, (result) =>
+      coveringKeys(result?.ok === false ? [] : writes),
+    );
+    if (ok) turn.onCommitted();
+    else if (!isLast) await stayQueued(shared, { writes, checks }, bounds, turn);
+    return ok;
   }
 
   private async read<Value>(addresses: readonly TransactionKey[]): Promise<TransactionRead<Value>[]> {
