@@ -1,6 +1,7 @@
 /**
  * Changes several agreed keys atomically. The keys are read, the steps work on one draft for each, and a transaction
- * stores the drafts if no key has changed since its read. Otherwise all begins again.
+ * stores the drafts if no key has changed since its read. Otherwise all begins again. Changes that have waited together
+ * work on the same drafts, one after the other.
  */
 
 import {
@@ -18,10 +19,18 @@ import type { Claim } from "../http/server/read-budget.js";
 import { type Step, withReplyLimit } from "./command.js";
 import { retryConflicts } from "./conflict-retries.js";
 import type { DeferredReply, Draft } from "./draft.js";
-import { type KeyChanges, runStep, UNREAD, versionIn } from "./key-changes.js";
+import {
+  hasScript,
+  type KeyChanges,
+  REPLIES_BYTES_MAX,
+  runStep,
+  SCRIPTS_MS_MAX,
+  UNREAD,
+  versionIn,
+} from "./key-changes.js";
 import type { Target } from "./keyspace.js";
 import type { NodeRequests } from "./node-requests.js";
-import { type Refusal, type Reply, unsupported } from "./reply.js";
+import { asRefusal, type Refusal, type Reply, sizeOf, unsupported } from "./reply.js";
 import { keepPart } from "./reply-room.js";
 import type { Statistics } from "./statistics.js";
 
@@ -44,15 +53,14 @@ export interface AtomicChange {
   readonly watched: readonly Watched[];
 }
 
-/** A change with a claim for each of its keys, in the order of `keysOf`. The first also pays for what is common to all. */
-interface PaidChange extends AtomicChange {
-  readonly claims: readonly Claim[];
-}
-
 /** All keys of a change, each once. */
 export function keysOf({ targets, watched }: Omit<AtomicChange, "steps">): Target[] {
   const all = [...targets, ...watched.map(({ target }) => target)];
   return [...new Map(all.map((target) => [target.id, target])).values()];
+}
+
+export function keysOfAll(changes: readonly AtomicChange[]): Target[] {
+  return keysOf({ targets: changes.flatMap(keysOf), watched: [] });
 }
 
 export function mayWrite({ steps }: Pick<AtomicChange, "steps">): boolean {
@@ -66,6 +74,8 @@ interface OpenKey {
   readonly draft: Draft;
 }
 
+type KeyOf = (target: Target | undefined) => OpenKey;
+
 export class AtomicChanges {
   private readonly warnings = new OnceAMinute();
 
@@ -76,12 +86,18 @@ export class AtomicChanges {
     private readonly counts: Pick<Statistics, "countReads">,
   ) {}
 
-  /** Returns the reply of each step, or undefined if a watched key has changed. */
-  make(change: PaidChange): Promise<Reply[] | undefined> {
-    if (!mayWrite(change)) return this.tryOnce(change);
-    const turn = this.changes.turns.begin(keysOf(change).map(({ id }) => id));
+  /**
+   * Returns for each change the replies of its steps, or undefined if a watched key has changed. If the replies are large
+   * or the scripts slow, only the first changes are made, and the result is shorter. There is a claim for each key, in the
+   * order of `keysOfAll`. The first also pays for what is common to all.
+   */
+  make(changes: readonly AtomicChange[], claims: readonly Claim[]): Promise<(Reply[] | undefined)[]> {
+    if (!changes.some(mayWrite)) return this.tryOnce(changes, claims);
+    const turn = this.changes.turns.begin(keysOfAll(changes).map(({ id }) => id));
     const deadlineMs = this.edge.limits.requestDeadlineMs;
-    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, what: "these keys" }, () => this.tryOnce(change));
+    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, what: "these keys" }, () =>
+      this.tryOnce(changes, claims),
+    );
   }
 
   /** Tells the operator of a command that was too large to be atomic. Its client is not told. */
@@ -91,41 +107,61 @@ export class AtomicChanges {
     this.edge.log.warn(`a Redis client's ${command} was not atomic: an atomic change has ${LIMITS}`, { times });
   }
 
-  private async tryOnce(change: PaidChange): Promise<Reply[] | undefined> {
-    const keys = await this.open(change);
-    const keyOf = (target: Target | undefined): OpenKey => keys.get((target as Target).id) as OpenKey;
+  private async tryOnce(changes: readonly AtomicChange[], claims: readonly Claim[]): Promise<(Reply[] | undefined)[]> {
+    const keys = await this.open(changes, claims);
+    const keyOf: KeyOf = (target) => keys.get((target as Target).id) as OpenKey;
+    const replies: (DeferredReply[] | undefined)[] = [];
+    const untilMs = performance.now() + SCRIPTS_MS_MAX;
+    let bytes = 0;
+    for (const change of changes) {
+      const isLate = replies.length > 0 && hasScript(change) && performance.now() > untilMs;
+      if (bytes > REPLIES_BYTES_MAX || isLate) break;
+      const own = await this.work(change, keyOf, claims[0] as Claim);
+      for (const reply of own ?? []) if (typeof reply !== "function") bytes += sizeOf(reply);
+      replies.push(own);
+    }
+    const made = changes.filter((_, index) => replies[index] !== undefined);
+    if (made.some(mayWrite)) await this.save(keysOfAll(made).map(keyOf));
+    for (const { steps, targets } of made) {
+      for (const [index, step] of steps.entries()) this.counts.countReads([step], keyOf(targets[index]).draft);
+    }
+    return replies.map((own) => own?.map(settled));
+  }
+
+  /** Runs the steps of a change, unless a watched key has changed, be it by an earlier change on the same draft. */
+  private async work(change: AtomicChange, keyOf: KeyOf, claim: Claim): Promise<DeferredReply[] | undefined> {
     for (const { target, version } of change.watched) {
       const { view, draft } = keyOf(target);
-      if (versionIn(view, draft) !== version) return undefined;
+      if (draft.changes.length > 0 || versionIn(view, draft) !== version) return undefined;
     }
     const replies: DeferredReply[] = [];
     for (const [index, step] of withReplyLimit(change.steps).entries()) {
       const { draft } = keyOf(change.targets[index]);
-      await keepPart(change.claims[0] as Claim, replies.at(-1), this.edge.limits);
+      await keepPart(claim, replies.at(-1), this.edge.limits);
       await step.prepare?.(draft);
       replies.push(await this.changes.slices.run(() => runStep(step, draft)));
     }
-    if (mayWrite(change)) await this.save([...keys.values()]);
-    for (const [index, step] of change.steps.entries())
-      this.counts.countReads([step], keyOf(change.targets[index]).draft);
-    return replies.map((reply) => (typeof reply === "function" ? reply() : reply));
+    return replies;
   }
 
   /** Reads the keys, and returns them by their ids. */
-  private async open(change: PaidChange): Promise<Map<string, OpenKey>> {
+  private async open(all: readonly AtomicChange[], claims: readonly Claim[]): Promise<Map<string, OpenKey>> {
     const { changes, requests } = this;
-    const targets = keysOf(change);
+    const targets = keysOfAll(all);
     // A key that is only overwritten is not read, so it cannot cause a conflict.
-    const looked = change.targets.filter((_, index) => !change.steps[index]?.use.isBlind);
-    const needed = new Set(keysOf({ targets: looked, watched: change.watched }).map(({ id }) => id));
+    const looked = all.map((change) => ({
+      ...change,
+      targets: change.targets.filter((_, index) => !change.steps[index]?.use.isBlind),
+    }));
+    const needed = new Set(keysOfAll(looked).map(({ id }) => id));
     // Before a write, single reads are enough: the transaction checks that they belong to one moment.
-    const views = mayWrite(change)
+    const views = all.some(mayWrite)
       ? await Promise.all(
           targets.map((target, index) =>
-            needed.has(target.id) ? requests.read(target, "QUORUM", change.claims[index]) : UNREAD,
+            needed.has(target.id) ? requests.read(target, "QUORUM", claims[index]) : UNREAD,
           ),
         )
-      : await requests.readTogether(targets, change.claims[0] as Claim);
+      : await requests.readTogether(targets, claims[0] as Claim);
     const keys = new Map<string, OpenKey>();
     for (const [index, target] of targets.entries()) {
       const view = views[index] as View;
@@ -152,5 +188,14 @@ export class AtomicChanges {
       } else if (condition !== undefined) checks.push({ bucket, key, condition });
     }
     if (writes.length + checks.length > 0) await this.requests.transact(writes, checks);
+  }
+}
+
+/** Nothing may be thrown once the drafts are stored, because the changes would then be tried again. */
+function settled(reply: DeferredReply): Reply {
+  try {
+    return typeof reply === "function" ? reply() : reply;
+  } catch (thrown) {
+    return asRefusal(thrown);
   }
 }

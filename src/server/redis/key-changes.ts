@@ -53,9 +53,9 @@ const PAUSE_MS = 2;
 /** The commands on a collection with more bytes than this run in time slices. */
 const LARGE_BYTES = 16 * 1024;
 /** No further job on a large collection joins those whose replies have so many bytes, since all are encoded in one turn. */
-const REPLIES_BYTES_MAX = 1024 * 1024;
+export const REPLIES_BYTES_MAX: number = 1024 * 1024;
 /** No further script joins jobs that have taken so long, since all run again if another node changes the key meanwhile. */
-const SCRIPTS_MS_MAX = 50;
+export const SCRIPTS_MS_MAX = 50;
 
 /** A draft, and for each job that has worked on it the replies of its steps. See `KeyChanges.make`. */
 interface Worked {
@@ -231,7 +231,7 @@ function put({ contentType, value, expiresAtMs }: Content): Put {
   return { kind: "put", contentType, value, expiresAtMs };
 }
 
-function hasScript({ steps }: Job): boolean {
+export function hasScript({ steps }: Pick<Job, "steps">): boolean {
   return steps.some(({ prepare }) => prepare !== undefined);
 }
 

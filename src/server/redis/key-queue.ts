@@ -3,33 +3,28 @@
  * write. So a connection's commands on a key keep their order, and a hot key costs few round trips.
  */
 
+import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
 import { TransientMap } from "../../util/transient-map.js";
-import { type Account, Claim } from "../http/server/read-budget.js";
-import type { Job, KeyChanges } from "./key-changes.js";
+import type { Account } from "../http/server/read-budget.js";
+import { type AtomicChanges, keysOf, mayWrite } from "./atomic-changes.js";
+import { ChangeGroup, type QueuedChange, WAITED_TOO_LONG } from "./change-group.js";
+import { hasScript, type Job, type KeyChanges } from "./key-changes.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal } from "./node-requests.js";
 import { asRefusal, JobRefusal, type Refusal, type Reply } from "./reply.js";
-import { memoryOf } from "./reply-room.js";
+import { memoryOf, release } from "./reply-room.js";
 
 interface Waiting {
   readonly job: Job;
   readonly account: Account;
+  /** When the job is refused if it has not begun. Only scripts and MULTIs that write an agreed key have such a time. */
+  readonly untilMs: number | undefined;
   readonly resolve: (replies: Reply[] | undefined) => void;
   readonly reject: (refusal: Refusal) => void;
 }
 
-/** The place of a change of several keys in the queue of one of them. */
-interface Turn {
-  readonly session: number;
-  readonly account: Account;
-  /** Whether the change only reads, so that it may run beside others that do. */
-  readonly isShared: boolean;
-  /** Tells the change that this key is free. Resolves when the change has ended. */
-  readonly take: () => Promise<unknown>;
-}
-
-type Entry = Waiting | Turn;
+type Entry = Waiting | ChangeGroup;
 
 /**
  * Each key of a command takes some kilobytes while it is under way, however small its value is. From the first number on,
@@ -42,10 +37,13 @@ export class KeyQueue {
   /** The entries of all queues, and those that are running. */
   private entries = 0;
   private readonly queues = new TransientMap<string, Entry[]>();
+  /** The last group in the queue of each key, until that queue is empty. */
+  private readonly lastGroups = new TransientMap<string, ChangeGroup>();
+  private groups = 0;
 
   constructor(
     private readonly changes: KeyChanges,
-    private readonly limits: Pick<Limits, "valueBytesMax">,
+    private readonly limits: Pick<Limits, "valueBytesMax" | "requestDeadlineMs">,
   ) {}
 
   get isCrowded(): boolean {
@@ -61,40 +59,51 @@ export class KeyQueue {
    * Rejects if the key could not be read or written.
    */
   add(target: Target, job: Job): Promise<Reply[] | undefined> {
-    return new Promise((resolve, reject) => this.enqueue(target, { job, account: job.claim.account, resolve, reject }));
+    const hasDeadline = target.kind === "agreed" && job.write !== undefined && (job.steps.length > 1 || hasScript(job));
+    const untilMs = hasDeadline ? performance.now() + this.limits.requestDeadlineMs : undefined;
+    return new Promise((resolve, reject) =>
+      this.enqueue(target, { job, untilMs, account: job.claim.account, resolve, reject }),
+    );
   }
 
-  /**
-   * Runs `change` when it is the first in the queues of all these keys, which must differ. It enters all queues at
-   * once, so two changes have the same order in each, and cannot wait for each other. It gets a claim for each key.
-   */
-  addToAll(
-    targets: readonly Target[],
-    turn: Omit<Turn, "take">,
-    change: (claims: readonly Claim[]) => Promise<Reply[] | undefined>,
-  ): Promise<Reply[] | undefined> {
-    const turnAt = (target: Target) =>
-      new Promise<void>((resolve) => {
-        const take = (): Promise<unknown> => {
-          resolve();
-          return ended;
-        };
-        this.enqueue(target, { ...turn, take });
-      });
-    const run = async (): Promise<Reply[] | undefined> => {
-      const claims = targets.map(({ id }) => new Claim(turn.account, [this.queues.get(id) ?? []]));
-      let replies: Reply[] | undefined;
-      try {
-        replies = await change(claims);
-        return replies;
-      } finally {
-        new Claim(turn.account).hold(memoryOf(replies, release(claims)));
-      }
+  /** Queues a change of several keys. It runs when its group is the first in the queues of all keys of the group. */
+  async addToAll(change: QueuedChange, maker: Pick<AtomicChanges, "make">): Promise<Reply[] | undefined> {
+    const targets = keysOf(change);
+    const group = this.groupToJoin(change, targets) ?? this.newGroup(change, maker);
+    const lacking = targets.filter(({ id }) => !group.ids.has(id));
+    for (const target of lacking) {
+      group.ids.add(target.id);
+      this.lastGroups.set(target.id, group);
+      this.enqueue(target, group);
+    }
+    const joined = targets.length - lacking.length;
+    this.entries += joined;
+    try {
+      return await group.add(change);
+    } finally {
+      this.entries -= joined;
+    }
+  }
+
+  /** Only the youngest group of these keys can be joined, since only it may stand last in all their queues. */
+  private groupToJoin(change: QueuedChange, targets: readonly Target[]): ChangeGroup | undefined {
+    const [group] = targets.flatMap(({ id }) => this.lastGroups.get(id) ?? []).sort((a, b) => b.number - a.number);
+    if (group === undefined || group.hasBegun || group.isShared || !mayWrite(change)) return undefined;
+    const common = targets.filter(({ id }) => group.ids.has(id));
+    const keys = group.ids.size + targets.length - common.length;
+    if (keys > TRANSACTION_KEYS_MAX || group.bytes + change.bytes > this.limits.valueBytesMax) return undefined;
+    const overtakesOwnJob = ({ id }: Target) => {
+      const queue = this.queues.get(id) ?? [];
+      return queue
+        .slice(queue.lastIndexOf(group) + 1)
+        .some((entry) => "job" in entry && entry.job.session === change.session);
     };
-    const result: Promise<Reply[] | undefined> = Promise.all(targets.map(turnAt)).then(run);
-    // The queues must not keep the replies while they wait for the other changes that run beside this one.
-    const ended: Promise<unknown> = result.then(() => {}, asRefusal);
-    return result;
+    return common.some(overtakesOwnJob) ? undefined : group;
+  }
+
+  private newGroup(change: QueuedChange, maker: Pick<AtomicChanges, "make">): ChangeGroup {
+    const parts = { maker, limits: this.limits, queueOf: (id: string) => this.queues.get(id) ?? [] };
+    return new ChangeGroup(parts, this.groups++, change.account, !mayWrite(change));
   }
 
   private enqueue(target: Target, entry: Entry): void {
@@ -120,12 +129,13 @@ export class KeyQueue {
       this.entries -= taken;
     }
     this.queues.delete(target.id);
+    this.lastGroups.delete(target.id);
   }
 
   /** This is apart from `work`, whose variables would keep an entry and its replies alive after their end. */
   private runNext(target: Target, queue: Entry[]): Promise<unknown> {
     if ("job" in (queue[0] as Entry)) return this.run(target, this.takeAlike(queue));
-    return Promise.all(takeTurns(queue).map((turn) => turn.take()));
+    return Promise.all(takeGroups(queue).map((group) => group.take()));
   }
 
   /**
@@ -140,7 +150,7 @@ export class KeyQueue {
     for (const waiting of queue.splice(0)) {
       if (!("job" in waiting)) {
         queue.push(waiting);
-        passed.add(waiting.session);
+        for (const session of waiting.sessions) passed.add(session);
         continue;
       }
       const { job } = waiting;
@@ -166,6 +176,8 @@ export class KeyQueue {
 
   /** Runs all jobs, or the first ones if their replies are large. Returns false if each has to run by itself. */
   private async runFirst(target: Target, together: Waiting[]): Promise<boolean> {
+    refuseLate(together);
+    if (together.length === 0) return true;
     const jobs = together.map(({ job }) => job);
     const claims = jobs.map(({ claim }) => claim);
     const blocked = [together, this.queues.get(target.id) ?? []];
@@ -191,19 +203,17 @@ export class KeyQueue {
   }
 }
 
-/** Gives back the bytes of these claims, and returns their sum. */
-function release(claims: readonly Claim[]): number {
-  let bytes = 0;
-  for (const claim of claims) {
-    bytes += claim.bytes;
-    claim.hold(0);
-    claim.blocked = undefined;
-  }
-  return bytes;
+/** Takes the group at the head of a queue, or all shared groups that follow each other there. */
+function takeGroups(queue: Entry[]): ChangeGroup[] {
+  const end = queue.findIndex((entry) => "job" in entry || !entry.isShared);
+  return queue.splice(0, end < 0 ? queue.length : Math.max(1, end)) as ChangeGroup[];
 }
 
-/** Takes the turn at the head of a queue, or all shared turns that follow each other there. */
-function takeTurns(queue: Entry[]): Turn[] {
-  const end = queue.findIndex((entry) => "job" in entry || !entry.isShared);
-  return queue.splice(0, end < 0 ? queue.length : Math.max(1, end)) as Turn[];
+function refuseLate(together: Waiting[]): void {
+  const isLate = ({ untilMs }: Waiting) => untilMs !== undefined && untilMs < performance.now();
+  if (!together.some(isLate)) return;
+  for (const waiting of together.splice(0)) {
+    if (isLate(waiting)) waiting.reject(WAITED_TOO_LONG);
+    else together.push(waiting);
+  }
 }

@@ -39,6 +39,17 @@ export function memoryOf(replies: readonly Reply[] | undefined, readBytes: numbe
   return Math.min(stringBytes, readBytes) + otherBytes;
 }
 
+/** Gives back the bytes of these claims, and returns their sum. */
+export function release(claims: readonly Claim[]): number {
+  let bytes = 0;
+  for (const claim of claims) {
+    bytes += claim.bytes;
+    claim.hold(0);
+    claim.blocked = undefined;
+  }
+  return bytes;
+}
+
 /** Counts a part of a reply that is kept while the rest is made, and waits if there is no room for more. */
 export function keepPart(claim: Claim, part: DeferredReply | undefined, limits: Deadlines): Promise<void> | undefined {
   if (typeof part !== "object" || part === null) return undefined;

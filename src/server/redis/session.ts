@@ -308,8 +308,8 @@ export class Session {
       );
     }
     const { queue, atomicChanges } = this.node;
-    const turn = { session: this.id, account: this.account, isShared: !writes };
-    const replies = queue.addToAll(keys, turn, (claims) => atomicChanges.make({ ...change, claims }));
+    const queued = { ...change, session: this.id, account: this.account, bytes: call.bytes };
+    const replies = queue.addToAll(queued, atomicChanges);
     if (writes) this.noteWrite(Math.min(...keys.map(({ settings }) => replicasAt(write, settings))), replies);
     return replies;
   }

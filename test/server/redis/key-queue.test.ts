@@ -22,7 +22,7 @@ function queueOf(onChange: (numbers: number[]) => Promise<void> | void = () => {
     await onChange(numbers);
     return numbers.map((number) => [number]);
   };
-  const queue = new KeyQueue({ make } as KeyChanges, { valueBytesMax: VALUE_BYTES_MAX });
+  const queue = new KeyQueue({ make } as KeyChanges, { valueBytesMax: VALUE_BYTES_MAX, requestDeadlineMs: 60_000 });
   const limits = { readBytesPendingMax: VALUE_BYTES_MAX, requestsPendingMax: 1 };
   const budget = new ReadBudget(limits, { count: () => {} }, { flowingBytes: 0 });
   const add = (differences: Partial<Job> = {}) => {

@@ -37,6 +37,16 @@ test("several exact keys", async (context) => {
     assert.deepEqual(await exec("INCR w1", "INCR w4"), [1, 1]);
   });
 
+  await context.test("changes that share a transaction see each other's writes, and so does WATCH", async () => {
+    const commands = ["MSETNX s1 a s2 a", "MSETNX s2 b s3 b", "RENAME s1 s3", "MSET s1 c s2 c", "MGET s1 s2 s3"];
+    assert.deepEqual(await client.pipeline(commands), [1, 0, "+OK", "+OK", ["c", "c", "a"]]);
+    const rivals = [client, other, await open(), await open()];
+    for (const rival of rivals)
+      await rival.expect(["WATCH s1", "+OK"], ["MULTI", "+OK"], ["MSET s1 d s2 d", "+QUEUED"]);
+    const replies = await Promise.all(rivals.map((rival) => rival.pipeline(["EXEC"])));
+    assert.equal(replies.filter(([reply]) => reply !== null).length, 1);
+  });
+
   await context.test("a pipeline keeps its order for each key", async () => {
     const commands = [
       "INCR p",
