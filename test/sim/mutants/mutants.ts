@@ -19,6 +19,7 @@ import { DURABILITY_MUTANTS, MERGE_MUTANTS, STAMP_MUTANTS, VOTE_MUTANTS } from "
 import { SQLITE_MUTANTS } from "./sqlite-mutants.js";
 import { HINT_MUTANTS, REAPER_MUTANTS } from "./tombstone-mutants.js";
 import { DIRECTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from "./transaction-mutants.js";
+import { TURN_MUTANTS } from "./turn-mutants.js";
 import { LATTICE_MUTANTS, MINTING_MUTANTS } from "./update-mutants.js";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -43,6 +44,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DIRECTORY_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...DIRECTED_TRANSACTION_MUTANTS,
+  ...TURN_MUTANTS,
   ...AGREEMENT_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...HOLD_MUTANTS,
