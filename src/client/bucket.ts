@@ -17,7 +17,7 @@ import {
   ttlOf,
   versionOf,
 } from "./arguments.js";
-import { type CallTurn, withTurn } from "./call-turns.js";
+import { withTurn } from "./call-turns.js";
 import { countdown, learnBuckets, writeRefusalOfOldNode } from "./cluster-call.js";
 import { addMany, IncrementCoalescer } from "./coalesced-increments.js";
 import { type ReadKey, readField, readHas, readSize } from "./collection-parts.js";
@@ -86,6 +86,7 @@ import type {
 } from "./options.js";
 import type { ClientParts } from "./shared.js";
 import { spoiledRead } from "./transactions/slips.js";
+import { stayQueued } from "./transactions/stay-queued.js";
 import {
   changeOf,
   checkedAmount,
@@ -185,48 +186,44 @@ export class ClientBucket implements Bucket {
     options: UpdateOptions = NO_OPTIONS,
   ): Promise<Value | undefined> {
     checkOptions("update", options);
-    return await withTurn(this.shared, options, (turn) => this.updateInTurn(key, change, options, turn));
-  }
-
-  private async updateInTurn<Value>(
-    key: string,
-    change: (value: Value | undefined) => Value | undefined | Promise<Value | undefined>,
-    options: UpdateOptions,
-    turn: CallTurn,
-  ): Promise<Value | undefined> {
     const { levels, world } = this.shared;
     const { signal } = options;
     const address = { bucket: this.name, key, sort: options.sort };
-    for (let tries = 1; ; tries++) {
-      const read = await withRetries(world, signal, () => this.get<Value>(key, readingOf(options, levels)));
-      const scope = new FunctionScope(this.shared);
-      try {
-        scope.noteRead(address);
-        const next = await scope.run(async () => change(read.value));
-        if (next === undefined) return undefined;
-        const { bytes, contentType } =
-          options.contentType === undefined ? encodeSuccessor(next, read) : encodeValue(next, options.contentType);
-        // All tries of this write have the same idempotency key.
-        const idempotencyKey = idempotencyKeyOf(
-          withIdempotencyKey<CreateOptions>(options).idempotencyKey,
-          world.random,
-        );
-        const writing = { ...options, contentType, idempotencyKey, turn, ...conditionOf(read.version) };
-        if (await turn.beforeWrite([address], [address])) {
-          const written = withRetries(world, signal, () => this.putValue(key, bytes, writing));
-          // Unlike `create`, an update that has created its key changes it again when it is repeated.
-          const noted = FunctionScope.noteWrite(this.shared, written, () => coveringKeys([address]));
-          if ((await ifMet(noted, read.version !== undefined)) !== undefined) {
-            turn.onCommitted();
-            return next;
+    return await withTurn(this.shared, options, async (turn) => {
+      for (let tries = 1; ; tries++) {
+        const read = await withRetries(world, signal, () => this.get<Value>(key, readingOf(options, levels)));
+        const scope = new FunctionScope(this.shared);
+        try {
+          scope.noteRead(address);
+          const next = await scope.run(async () => change(read.value));
+          if (next === undefined) return undefined;
+          const { bytes, contentType } =
+            options.contentType === undefined ? encodeSuccessor(next, read) : encodeValue(next, options.contentType);
+          // All tries of this write have the same idempotency key.
+          const idempotencyKey = idempotencyKeyOf(
+            withIdempotencyKey<CreateOptions>(options).idempotencyKey,
+            world.random,
+          );
+          const writing = { ...options, contentType, idempotencyKey, turn, ...conditionOf(read.version) };
+          if (await turn.beforeWrite([address], [address])) {
+            const written = withRetries(world, signal, () => this.putValue(key, bytes, writing));
+            // Unlike `create`, an update that has created its key changes it again when it is repeated.
+            const noted = FunctionScope.noteWrite(this.shared, written, () => coveringKeys([address]));
+            if ((await ifMet(noted, read.version !== undefined)) !== undefined) {
+              turn.onCommitted();
+              return next;
+            }
           }
+          if (scope.spoiled !== undefined) throw spoiledRead("update", scope.spoiled);
+        } finally {
+          scope.close();
         }
-        if (scope.spoiled !== undefined) throw spoiledRead("update", scope.spoiled);
-      } finally {
-        scope.close();
+        const wait = { writes: [{ ...address, value: "" }], checks: [], onlyWait: "put" } as const;
+        await FunctionScope.noteRequest(
+          stayQueued(this.shared, wait, options, turn).then(() => turn.beforeNextRun(tries)),
+        );
       }
-      await FunctionScope.noteRequest(turn.beforeNextRun(tries));
-    }
+    });
   }
 
   lock(key: string, options: LockOptions): Promise<Lock> {

@@ -26,6 +26,8 @@ export interface Call {
   readonly isWrite: boolean;
   /** The owners of its key, or of one of its keys; none until the ring is learned. */
   readonly owners: readonly Endpoint[];
+  /** Whether a `bulk` request goes to the first of these owners, as one about a single key does. */
+  readonly beginsAtOwner?: boolean;
   /** Whether the request is sent to a second node as soon as the first is slower than usual. */
   readonly mayHedge: boolean;
   /** Whether the call may be repeated after an unknown outcome: each of its writes has an idempotency key or a stamp. */
@@ -120,7 +122,10 @@ class Operation {
 
   private attempt(): void {
     const { knownNodes, world } = this.parts;
-    const endpoint = knownNodes.choose(this.call.kind === "key" ? this.owners : [], this.tried);
+    const endpoint = knownNodes.choose(
+      this.call.kind === "key" || this.call.beginsAtOwner ? this.owners : [],
+      this.tried,
+    );
     const restMs = endpoint.restMs(world.nowMs());
     if (restMs > 0 && this.tried.includes(endpoint)) return this.retryAfter(restMs);
     this.ask(endpoint);

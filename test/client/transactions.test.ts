@@ -74,7 +74,7 @@ describe("transactions on a node", () => {
   });
 
   test("a request that only waits for its turn writes nothing", async () => {
-    const body = { writes: [{ bucket, key: "awaited", value: "MQ==" }], onlyWait: true };
+    const body = { writes: [{ bucket, key: "awaited", value: "MQ==" }], onlyWait: "put" };
     assert.match((await post(body, { "Murmur-Call": "c7 0 12" })).detail, /only waited/);
     assert.match((await post(body, { "Murmur-Call": "c7 -1" })).detail, /^Murmur-Call takes/);
     assert.match((await post(body, { "Idempotency-Key": "k" })).detail, /onlyWait/);
@@ -260,7 +260,7 @@ describe("transactions whose answers are lost", () => {
       return true;
     };
     await db.transaction((tx) => tx.put(bucket, "a", 1));
-    const waits = node.asked.map(({ body }) => JSON.parse(String(body)).onlyWait === true);
+    const waits = node.asked.map(({ body }) => JSON.parse(String(body)).onlyWait === "transaction");
     assert.deepEqual(waits, [false, true, true, false]);
     assert.match(
       [...new Set(node.asked.map(({ headers }) => String(headers["murmur-call"]).split(" ")[0]))].join(),

@@ -13,9 +13,9 @@ import type { ClientParts } from "../shared.js";
 import { expiryOf, siblingOf } from "../values.js";
 import { atMost } from "../waiting.js";
 import { checkedKey, checkedKeys, checkFields, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
-import { stayQueued } from "./queued-commit.js";
 import { commit, readTogether, type Stored } from "./requests.js";
 import { forgottenAwait, guardedRead, guardedReads, spoiledRead } from "./slips.js";
+import { stayQueued } from "./stay-queued.js";
 import type {
   Transaction,
   TransactionDeleteOptions,
@@ -242,7 +242,7 @@ class Run implements Transaction {
       coveringKeys(result?.ok === false ? [] : writes),
     );
     if (ok) turn.onCommitted();
-    else if (!isLast) await stayQueued(shared, { writes, checks }, bounds, turn);
+    else if (!isLast) await stayQueued(shared, { writes, checks, onlyWait: "transaction" }, bounds, turn);
     return ok;
   }
 

@@ -17,7 +17,7 @@ export const TURN_MUTANTS: readonly DirectedMutant[] = [
     name: "early-refusal-is-forgotten",
     defect: "a call can commit after it was refused without locks",
     killedBy: [CONTENTION, "remembered under its name"],
-    edits: [{ file: QUEUED, find: "isFirst !== true", replace: "false" }],
+    edits: [{ file: QUEUED, find: "refuses: isFirst !== true", replace: "refuses: false" }],
   },
   {
     name: "early-refusal-hides-fence",

@@ -4,16 +4,19 @@
  */
 
 import { each } from "../../../util/each.js";
-import type { Failed } from "../../coordinator/coordinator.js";
+import { RequestTime } from "../../../util/request-time.js";
+import { type Failed, locateRow } from "../../coordinator/coordinator.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
 import { highestTimeUs } from "../../crdt/causal-context.js";
 import type { Caller, TurnKey } from "../../rpc/turn-messages.js";
 import { keepersOf, RequestTurn, seenUsOf, turnKeyOf } from "../turns/request-turn.js";
 import { checkTogether } from "./read-together.js";
 import { type Call, type Item, refusalWith, Transaction } from "./transaction.js";
-import type { FailedItem, TransactOutcome } from "./transaction-api.js";
+import type { FailedItem, TransactOutcome, TransactRequest } from "./transaction-api.js";
 import { CONTENDED, failedWith, type TransactionParts } from "./transaction-attempt.js";
 import { sendStep } from "./transaction-step.js";
+
+const REFUSING_SHARE = 0.75;
 
 export class QueuedTransaction {
   private readonly items: readonly Item[];
@@ -40,12 +43,6 @@ export class QueuedTransaction {
     else this.awaitTurn();
   }
 
-  /** Makes no attempt, and only goes on with the wait of a call that was refused before its turn had come. */
-  resumeWaiting(): void {
-    const refusal = failedWith("unmet", "this request has only waited for its turn");
-    this.turn.awaitNextRun(refusal, [keyOf(this.call.first)], this.done);
-  }
-
   private awaitTurn(): void {
     this.turn.take((status) => {
       if (status === "granted") this.run();
@@ -65,34 +62,41 @@ export class QueuedTransaction {
       if (failed === undefined) return this.done(outcome);
       // The client wants to know all conditions that fail, so the untested ones are read.
       const untested = transaction.untested.filter((item) => !isAmong(failed, item));
-      this.findUnmet(untested, (more) => this.refuse([...failed, ...more]));
+      this.findUnmet(untested, this.refusingTime(), (more) => this.refuse([...failed, ...more]));
     });
     transaction.begin();
   }
 
   /** Tests the conditions by reading, since one seems to fail. In any case but a plain refusal, an attempt decides. */
   private refuseWithoutLocks(): void {
-    const { id, isFirst, first, beganMs, time } = this.call;
+    const { id, isFirst, first, beganMs } = this.call;
+    const time = this.refusingTime();
     this.turn.ignoreVersions();
     // A read does not show whether a write is fenced, which its client must hear first.
     if (this.items.some(({ wanted }) => wanted.fence !== undefined)) return this.awaitTurn();
-    this.findUnmet(this.items, (failed) => {
-      if (failed.length === 0) return this.awaitTurn();
+    this.findUnmet(this.items, time, (failed) => {
+      if (failed.length === 0) return time.isMostlyOver ? this.done(CONTENDED) : this.awaitTurn();
       if (id === undefined) return this.refuse(failed);
       // The call itself may have made the later versions. And no other attempt of it may commit after this refusal.
       const step = { kind: "verdict", beganMs, refuses: isFirst !== true } as const;
       sendStep(this.parts, { row: first.row, attempt: NO_VERSION, step, wanted: { id } }, time, (verdict) => {
-        const status = "failure" in verdict ? undefined : verdict.status;
-        if (status === "barred" || status === "call-refused") this.refuse(failed);
+        if ("failure" in verdict)
+          this.done({ ok: false, failure: { ...verdict.failure, mayHaveApplied: isFirst !== true } });
+        else if (verdict.status === "barred" || verdict.status === "call-refused") this.refuse(failed);
         else this.run();
       });
     });
   }
 
-  private findUnmet(items: readonly Item[], done: (failed: FailedItem[]) => void): void {
+  /** A refusal must come before the client's own timeout, after which the client would not know the outcome. */
+  private refusingTime(): RequestTime {
+    return new RequestTime(this.parts.clock, REFUSING_SHARE * this.call.time.remainingMs);
+  }
+
+  private findUnmet(items: readonly Item[], time: RequestTime, done: (failed: FailedItem[]) => void): void {
     each<Item, TransactOutcome>(
       items.filter(({ wanted }) => wanted.condition.kind !== "always"),
-      (item, onChecked) => checkTogether(this.parts, [item], this.call.time, onChecked),
+      (item, onChecked) => checkTogether(this.parts, [item], time, onChecked),
       (checks) => done(checks.flatMap((check) => (check.ok ? [] : (check.failed ?? [])))),
     );
   }
@@ -106,6 +110,20 @@ export class QueuedTransaction {
     if (lost.length === 0 || failed.some(({ kind }) => kind === "fenced")) this.done(refusal);
     else this.turn.awaitNextRun(refusal, lost.map(keyOf), this.done);
   }
+}
+
+/** Makes no attempt, and only goes on with the wait of a call that was refused before its turn had come. */
+export function resumeWaiting(
+  parts: TransactionParts,
+  { first, others, time }: Pick<Call, "first" | "others" | "time">,
+  { caller, onlyWaits }: TransactRequest,
+  done: (outcome: TransactOutcome) => void,
+): void {
+  const items = [first, ...others];
+  const keepers =
+    onlyWaits === "put" ? locateRow(parts, first.row).owners.map(({ node }) => node) : keepersOf(parts, items);
+  const turn = new RequestTurn(parts.turns, { keys: items.map(keyOf), keepers, time, caller, onlyWaits: true });
+  turn.awaitNextRun(failedWith("unmet", "this request has only waited for its turn"), [keyOf(first)], done);
 }
 
 function keyOf({ row, list, wanted }: Item): TurnKey {

@@ -40,8 +40,8 @@ export interface TransactRequest {
   readonly isFirst?: boolean | undefined;
   /** The client's call, if it reads and tries again after a refusal. */
   readonly caller?: Caller | undefined;
-  /** Whether the request changes nothing, and is refused when the turn of its `caller` has come. */
-  readonly onlyWaits?: boolean | undefined;
+  /** If set, the request changes nothing. It is refused when it is the turn of its `caller` for this kind of write. */
+  readonly onlyWaits?: "transaction" | "put" | undefined;
   /** The memory for the reads of a transaction that has no writes. */
   readonly allowance?: Allowance | undefined;
   readonly deadlineMs: number;

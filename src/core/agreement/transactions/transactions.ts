@@ -19,7 +19,7 @@ import { planFor } from "../../coordinator/quorum.js";
 import type { NodeId } from "../../ports.js";
 import { skewMsMax } from "../../replica/entry-age.js";
 import { READING, withAbleOwners } from "../forwarded-proposal.js";
-import { QueuedTransaction } from "./queued-transaction.js";
+import { QueuedTransaction, resumeWaiting } from "./queued-transaction.js";
 import { checkTogether, type LocatedKey, ReadTogether } from "./read-together.js";
 import type { Item } from "./transaction.js";
 import {
@@ -76,9 +76,9 @@ export class Transactions {
     if (first === undefined) return checkTogether(parts, checks, time, done, request.allowance);
     const { id, isFirst, caller } = request;
     const others = items.filter((item) => item !== first);
-    const queued = new QueuedTransaction(parts, { id, isFirst, caller, first, others, beganMs, time }, done);
-    if (request.onlyWaits === true) queued.resumeWaiting();
-    else queued.begin();
+    const call = { id, isFirst, caller, first, others, beganMs, time };
+    if (request.onlyWaits === undefined) new QueuedTransaction(parts, call, done).begin();
+    else resumeWaiting(parts, call, request, done);
   }
 
   private located(address: TransactionKey): LocatedKey {

@@ -18,8 +18,10 @@ const HOLD_ATTEMPTS = 8;
 /** The bounds of the time for which others wait for a loser's next run. */
 const KEEP_MS_MIN = 20;
 const KEEP_MS_MAX = 1000;
-/** A refusal waits for this time, within a quarter and three quarters of its deadline. Later, clients ask another node. */
-const REFUSAL_WAIT_MS = 1500;
+/** A refusal waits for this time, within a quarter and half of its deadline. Later, clients ask another node. */
+const REFUSAL_WAIT_MS = 1000;
+/** A named call can go on waiting with a request that writes nothing, whose lateness leaves no outcome unknown. */
+const NAMED_REFUSAL_WAIT_MS = 100;
 
 type Status = Exclude<TurnReply["status"], "again">;
 
@@ -29,6 +31,7 @@ interface TurnOrder {
   readonly keepers: readonly NodeId[];
   readonly time: RequestTime;
   readonly caller?: Caller | undefined;
+  readonly onlyWaits?: boolean;
 }
 
 export function turnKeyOf(row: Uint8Array, isShared: boolean, condition?: Condition): TurnKey {
@@ -103,12 +106,14 @@ export class RequestTurn {
     lost: readonly TurnKey[],
     done: (refusal: Refusal) => void,
   ): void {
-    const { time, caller } = this.order;
+    const { time, caller, onlyWaits } = this.order;
+    const isNamedWrite = caller !== undefined && onlyWaits !== true;
     const names = lost.map(({ name }) => name);
     this.turns.noteContended(names);
-    if (caller !== undefined) this.turns.announce(names);
+    if (isNamedWrite) this.turns.announce(names);
     const deadlineMs = time.elapsedMs + time.remainingMs;
-    const untilMs = Math.max(deadlineMs / 4, Math.min(REFUSAL_WAIT_MS, (3 * deadlineMs) / 4));
+    const longestMs = Math.max(deadlineMs / 4, Math.min(REFUSAL_WAIT_MS, deadlineMs / 2));
+    const untilMs = isNamedWrite ? Math.min(longestMs, time.elapsedMs + NAMED_REFUSAL_WAIT_MS) : longestMs;
     const answer = (status: Status) =>
       done({ ...refusal, failure: { ...refusal.failure, turn: status === "late" ? "later" : "now" } });
     if (time.elapsedMs >= untilMs) return answer("late");

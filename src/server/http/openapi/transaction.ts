@@ -94,9 +94,9 @@ function bodySchema(limits: Limits): Json {
       timeoutMs: { type: "number", minimum: 1, maximum: limits.requestDeadlineMsMax },
       values: { ...VALUES_SCHEMA, description: VALUES_TEXT },
       onlyWait: {
-        type: "boolean",
+        enum: ["transaction", "put"],
         description:
-          "true: changes nothing, and goes on waiting after a 412 with `Murmur-Turn: later`. The answer is 412.",
+          "The request changes nothing, and goes on waiting after such a write got a 412 with `Murmur-Turn: later`. The answer is 412.",
       },
       firstAttempt: {
         type: "boolean",

@@ -61,9 +61,10 @@ export function parseTransaction(edge: Edge, body: Uint8Array, idKey: string | u
     const fields = fieldsOf(parsedJson(body), "");
     checkNames("", fields, [...LISTS, "timeoutMs", "firstAttempt", "values", "onlyWait"]);
     checkLists(edge, fields);
-    const { timeoutMs, firstAttempt: isFirst = false, onlyWait: onlyWaits = false } = fields;
+    const { timeoutMs, firstAttempt: isFirst = false } = fields;
     if (typeof isFirst !== "boolean") throw refusal("firstAttempt", "takes true or false");
-    if (typeof onlyWaits !== "boolean") throw refusal("onlyWait", "takes true or false");
+    const onlyWaits = (["transaction", "put"] as const).find((kind) => kind === fields.onlyWait);
+    if (onlyWaits !== fields.onlyWait) throw refusal("onlyWait", 'takes "transaction" or "put"');
     const parser = new BatchParser(edge, { timeoutMs }, { idKey: undefined });
     const reads = itemsOf(edge, fields, "reads", (item, place) => parser.read(item, place));
     const writes = itemsOf(edge, fields, "writes", (item, place) => writeOf(parser, item, place));

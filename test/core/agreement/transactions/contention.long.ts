@@ -26,7 +26,7 @@ for (const load of LOADS) {
   test(`64 clients commit at least 0.7 of what one does: ${load.style}, ${load.keys} of ${load.of} keys`, (context) => {
     const [one, many] = [measure(1, load), measure(64, load)];
     context.diagnostic(JSON.stringify({ one, many }));
-    assert.ok(many.commits >= 0.7 * one.commits);
+    assert.ok(one.commits > 10 && many.commits >= 0.7 * one.commits);
     assert.equal(many.unknown, 0);
     // Blind writers cannot all get their turns within the deadline, and some are refused.
     if (load.style !== "blind") assert.equal(many.failures, 0);

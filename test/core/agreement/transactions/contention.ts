@@ -1,5 +1,3 @@
-/** Clients in separate processes that want the same keys of a simulated cluster, and send what real ones do. */
-import { backoffMs } from "../../../../src/client/retry.js";
 import { versionOf } from "../../../../src/core/agreement/transactions/read-together.js";
 import type { TransactOutcome } from "../../../../src/core/agreement/transactions/transaction-api.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
@@ -9,8 +7,6 @@ import type { Condition } from "../../../../src/core/rpc/agreement-messages.js";
 import { utf8 } from "../../../../src/util/bytes.js";
 import { pick, SeededRandom, shuffled } from "../../../../src/util/seeded-random.js";
 import { keyOf, putOf, QUORUM, TransactionCluster } from "./transaction-cluster.js";
-
-const BACKOFF = { backoffMs: 10, backoffMsMax: 500 };
 
 export interface Load {
   /** `blind` writes without reading. `plain` reads first, and takes other keys after a refusal. The others are the client's. */
@@ -75,10 +71,7 @@ export class Contention {
       if (outcome.ok) tally.commits++;
       else if (outcome.failure.mayHaveApplied) tally.unknown++;
       else tally[outcome.failure.kind === "unmet" ? "refusals" : "failures"]++;
-      const backsOff = isNamed && !outcome.ok && outcome.failure.turn !== "now";
-      clock.after(backsOff ? backoffMs(call.runs, BACKOFF, this.random) : 0.5, () =>
-        this.run(load, tally, isNamed && !outcome.ok ? call : this.newCall(load)),
-      );
+      clock.after(0.5, () => this.run(load, tally, isNamed && !outcome.ok ? call : this.newCall(load)));
     };
     const commit = (views: readonly View[]) => {
       const nowMs = clock.nowMs();
@@ -87,17 +80,16 @@ export class Contention {
       const writes = call.keys.map((key, index) => putOf(key, "1", { condition: conditionOn(views[index]) }));
       const id = { id: utf8(`${this.names++}`.padEnd(ID_BYTES)), body: new Uint8Array(BODY_BYTES) };
       const common = { id, caller, deadlineMs };
-      const send = (onlyWaits: boolean): void => {
-        const older = caller && { ...caller, ageMs: caller.ageMs + clock.nowMs() - nowMs };
-        someNode().transact({ ...common, caller: older, writes, checks: [], isFirst: true, onlyWaits }, (outcome) =>
-          isNamed && !outcome.ok && outcome.failure.turn === "later"
-            ? clock.after(0.5, () => send(true))
-            : onOutcome(outcome),
-        );
+      const request = { ...common, writes, checks: [], isFirst: true };
+      const onAnswer = (outcome: TransactOutcome): void => {
+        if (caller === undefined || outcome.ok || outcome.failure.turn !== "later") return onOutcome(outcome);
+        const older = { ...caller, ageMs: caller.ageMs + clock.nowMs() - nowMs };
+        const onlyWaits = style === "update" ? "put" : "transaction";
+        clock.after(0.5, () => someNode().transact({ ...request, caller: older, onlyWaits }, onAnswer));
       };
-      if (style !== "update") return send(false);
+      if (style !== "update") return someNode().transact(request, onAnswer);
       for (const write of writes)
-        someNode().write({ ...QUORUM, ...common, ...write, context: EMPTY_CONTEXT }, onOutcome);
+        someNode().write({ ...QUORUM, ...common, ...write, context: EMPTY_CONTEXT }, onAnswer);
     };
     if (style === "blind") return commit([]);
     someNode().readTogether({ keys: call.keys.map(keyOf), deadlineMs }, (read) =>

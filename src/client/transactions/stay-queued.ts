@@ -1,5 +1,5 @@
 /**
- * Keeps a refused transaction in the nodes' queue, when that is longer than the timeout of one request.
+ * Keeps a refused `transaction` or `update` in the nodes' queue, when that is longer than the timeout of one request.
  */
 import { utf8 } from "../../util/bytes.js";
 import type { CallTurn } from "../call-turns.js";
@@ -9,28 +9,28 @@ import type { ClientParts } from "../shared.js";
 import type { SentItems } from "./items.js";
 
 /** After so many requests the function runs again, turn or not. So `runsMax` bounds the whole call. */
-const WAITS_MAX = 10;
+const WAITS_MAX = 30;
 /** A node may hold its answer back for this long, or for the share of the timeout that any request gets. */
 const HELD_MS = 2000;
 
-export async function stayQueued(
-  shared: ClientParts,
-  items: SentItems,
-  bounds: CallBounds,
-  turn: CallTurn,
-): Promise<void> {
+interface Wait extends SentItems {
+  /** The kind of write that was refused. */
+  readonly onlyWait: "transaction" | "put";
+}
+
+export async function stayQueued(shared: ClientParts, wait: Wait, bounds: CallBounds, turn: CallTurn): Promise<void> {
   try {
-    for (let waits = 0; waits < WAITS_MAX && turn.isQueued; waits++) await waitOnce(shared, items, bounds, turn);
+    for (let waits = 0; waits < WAITS_MAX && turn.isQueued; waits++) await waitOnce(shared, wait, bounds, turn);
   } catch {
     // The next run meets the same trouble, and reports it.
   }
 }
 
 /** Any answer ends the wait. A node of an earlier release refuses the field `onlyWait`, and so writes nothing either. */
-function waitOnce(shared: ClientParts, items: SentItems, bounds: CallBounds, turn: CallTurn): Promise<void> {
+function waitOnce(shared: ClientParts, wait: Wait, bounds: CallBounds, turn: CallTurn): Promise<void> {
   return promised((resolve, onFailed) => {
     const request: Call["request"] = (timeoutMs) => {
-      const body = utf8(JSON.stringify({ ...items, timeoutMs, onlyWait: true }));
+      const body = utf8(JSON.stringify({ ...wait, timeoutMs }));
       const headers = ["Content-Type", "application/json", "Content-Length", String(body.length)];
       return { method: "POST", path: "/v1/transaction", headers, body };
     };
@@ -38,10 +38,13 @@ function waitOnce(shared: ClientParts, items: SentItems, bounds: CallBounds, tur
       resolve();
       return true;
     };
+    // The queue of a put is at the first owner of its key.
+    const single = wait.onlyWait === "put" ? wait.writes[0] : undefined;
     const what = {
       kind: "bulk",
       isWrite: false,
-      owners: [],
+      owners: single === undefined ? [] : shared.knownNodes.ownersOf(single.bucket, single.key),
+      beginsAtOwner: single !== undefined,
       mayHedge: false,
       isIdempotent: true,
       clock: undefined,
