@@ -14,14 +14,13 @@ import {
   type FailureKind,
   failureBeforeSending,
 } from "../../coordinator/coordinator.js";
-import { NO_VERSION } from "../../crdt/agreed.js";
 import type { Slot } from "../../crdt/slot.js";
-import { compareStamps, type Stamp } from "../../crdt/stamp.js";
+import type { Stamp } from "../../crdt/stamp.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
 import type { Turns } from "../turns/turns.js";
 import { slotOf } from "./transaction-change.js";
 import { cleanupTime, resolve, SlotWaiter } from "./transaction-finish.js";
-import { HELD, PLAIN_VERDICT, type StepOrder, sendStep } from "./transaction-step.js";
+import { HELD, lookAt, type StepOrder, sendStep } from "./transaction-step.js";
 
 export interface Attempt {
   readonly version: Stamp;
@@ -90,9 +89,7 @@ export function sendWhenFree(
   const send = (): void =>
     sendStep(parts, order, time, (end) => {
       const slot = blockerIn(end);
-      // An older lock gets a second look, since it often belongs to the client's last commit and is about to go.
-      const givesWay = slot?.kind === "lock" && compareStamps(slot.since, since) < 0 && waiter.isWaitingFor(slot);
-      if (slot === undefined || givesWay) done({ ...end, row });
+      if (slot === undefined || waiter.givesWayTo(slot)) done({ ...end, row });
       else waiter.wait(slot, (failure) => (failure === undefined ? send() : done({ failure, row })));
     });
   send();
@@ -108,9 +105,8 @@ export function awaitOlder(
   const awaitOne = (end: SlotEnd, onGone: typeof done) => {
     const { row } = end;
     const waiter = new SlotWaiter(parts, row, time);
-    // A verdict on no attempt changes nothing, and tells what is in the slot.
     const look = ({ attempt }: Slot) =>
-      sendStep(parts, { row, attempt: NO_VERSION, step: PLAIN_VERDICT }, time, (found) => {
+      lookAt(parts, row, time, (found) => {
         if ("failure" in found) onGone({ ...found.failure, mayHaveApplied: false });
         else waitFor(slotOf(found.state, attempt));
       });

@@ -122,6 +122,17 @@ export class SlotWaiter {
     return this.attempt !== undefined && compareStamps(this.attempt, slot.attempt) === 0;
   }
 
+  /**
+   * Whether an attempt must give up its own locks before it waits any longer. An older lock gets a second look, since it
+   * often belongs to the client's last commit and is about to go.
+   */
+  givesWayTo(slot: Slot): boolean {
+    const { since } = this;
+    return (
+      slot.kind === "lock" && since !== undefined && compareStamps(slot.since, since) < 0 && this.isWaitingFor(slot)
+    );
+  }
+
   /** Calls `done` when it is worth trying again, or with the reason why the request fails. */
   wait(slot: Slot, done: OnEnd): void {
     const { parts, time } = this;

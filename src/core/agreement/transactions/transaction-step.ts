@@ -4,6 +4,7 @@
 
 import type { RequestTime } from "../../../util/request-time.js";
 import { type CoordinatorParts, type Failure, failureBeforeSending, locateRow } from "../../coordinator/coordinator.js";
+import { NO_VERSION } from "../../crdt/agreed.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
 import { ForwardedProposal, type ProposalEnd, READING, withAbleOwners } from "../forwarded-proposal.js";
@@ -53,6 +54,16 @@ export function sendStep(
     cancelDeadline();
     send();
   });
+}
+
+/** Reads the version and the slot of a cell at its proposer, without any value. A verdict on no attempt changes nothing. */
+export function lookAt(
+  parts: CoordinatorParts,
+  row: Uint8Array,
+  time: RequestTime,
+  done: (end: ProposalEnd) => void,
+): void {
+  sendStep(parts, { row, attempt: NO_VERSION, step: PLAIN_VERDICT }, time, done);
 }
 
 export function failureIn(ends: readonly ProposalEnd[]): Failure | undefined {
