@@ -9,9 +9,7 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Agreed, NOTHING } from "../../../src/core/crdt/agreed.js";
 import { KnownChanges } from "../../../src/core/crdt/known-changes.js";
 import type { Put } from "../../../src/core/crdt/operation.js";
-import { partitionOf } from "../../../src/core/ring/layout.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
-import { tokenOf } from "../../../src/util/hash.js";
 import { at } from "../crdt/arbitraries.js";
 import { keyOf, kindOf, putOf, TransactionCluster } from "./transactions/transaction-cluster.js";
 
@@ -55,17 +53,17 @@ test("the writes of a transaction expire, and its checks and reads see that", ()
 });
 
 test("a value that a transaction has checked expires only when its lock is gone, which a read brings about", () => {
-  const cluster = TransactionCluster.started({ limits: { reapIntervalMs: 3_600_000 } });
-  cluster.put("n1", "a", "", { op: putUntil(cluster.clock.wallMs() + 200) });
-  const { ring } = cluster.member("n1");
-  const [reader = "", coordinator = ""] = ring.ownersOf(0, partitionOf(ring.partitions, tokenOf(PRESENT.key)));
-  // The coordinator hears no answer, so it never ends its attempt.
-  for (const id of cluster.ids) if (id !== coordinator) cluster.network.cut(id, coordinator);
-  cluster.begin(coordinator, { checks: [PRESENT], writes: [putOf("b", "1")] });
-  cluster.runUntil(() => cluster.hasSlots);
-  cluster.crash(coordinator);
+  const cluster = TransactionCluster.started({ nodes: 4, spares: 1, limits: { reapIntervalMs: 3_600_000 } });
+  cluster.put("n1", "a", "", { op: putUntil(cluster.clock.wallMs() + 1000) });
+  // Checks get locks only if one of their keys keeps changing.
+  cluster.network.distanceMs = (from) => (from === "n4" ? 20 : 0);
+  const stop = cluster.keepChanging("n1", "c");
+  cluster.abandon("n4", "decide", { checks: [PRESENT, { ...PRESENT, ...keyOf("c") }], writes: [putOf("b", "1")] });
+  stop();
+  const isLocked = () => cluster.states().some(({ key, slot }) => key === "a" && slot !== undefined);
   cluster.run(5000);
-  assert.deepEqual(cluster.values(reader, ["a"]), [undefined]);
+  assert.ok(isLocked());
+  assert.deepEqual(cluster.values("n1", ["a"]), [undefined]);
   cluster.run(200);
-  assert.ok(!cluster.hasSlots, "the transaction was finished first");
+  assert.ok(!isLocked(), "the transaction was finished first");
 });

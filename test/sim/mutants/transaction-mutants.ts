@@ -13,8 +13,7 @@ const SINGLE = "core/agreement/agreement.js";
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "checks-are-not-locked",
-    defect: "a key that is only checked gets no lock",
-    walk: "transactions",
+    defect: "a check that is not validated gets no lock either",
     killedBy: ["core/agreement/expire-transactions.test", "only when its lock is gone"],
     edits: [
       {

@@ -2,7 +2,8 @@
  * One transaction at its coordinator, after Percolator (Peng and Dabek 2010). Each step is an agreed change of one cell
  * (transaction-change.ts). An attempt is named by the version that it gives to all keys that it writes.
  *
- *   lock      all keys but the first written one, side by side
+ *   lock      the written keys, side by side. The first one seldom needs a lock, unless there are checks
+ *   validate  the checks, by reading their keys (validation.ts)
  *   decide    at the first key. This is the commit, and the client gets its answer
  *   resolve   each lock, whose waiting change is then made
  *   clear     the record of the commit
@@ -37,6 +38,7 @@ import {
 } from "./transaction-attempt.js";
 import { cleanupTime, complete } from "./transaction-finish.js";
 import { failureIn, type StepOrder, sendStep } from "./transaction-step.js";
+import { Validation } from "./validation.js";
 
 /** A write or a check. */
 export interface Item extends Pick<FailedItem, "list" | "index"> {
@@ -55,11 +57,14 @@ export interface Call extends Pick<TransactRequest, "id" | "isFirst"> {
   readonly beforeRetry: (retry: () => void) => void;
 }
 
-/** The answer to the lock or the decision of an item. */
-type ItemEnd = SlotEnd & { readonly item: Item };
+/** The answer to the lock, the validation or the decision of an item. */
+export type ItemEnd = SlotEnd & { readonly item: Item };
 
 /** The longest time for which a slow transaction asks others to wait. */
 const PATIENCE_MS_MAX = 16_000;
+
+/** Makes readers wait at the lock of a first key. It is never applied, because the decision brings the real change. */
+const PLACEHOLDER = { kind: "delete" } as const;
 
 /** The answers after which another attempt would fare no better. */
 const FINAL_ANSWERS: Readonly<Record<string, readonly [FailureKind, string]>> = {
@@ -91,6 +96,10 @@ export class Transaction {
   private attemptBeganMs = 0;
   /** The answers to the locks of the present attempt. */
   private locks: readonly ItemEnd[] = [];
+  /** The answers to its validation. */
+  private validations: readonly ItemEnd[] = [];
+  /** Whether the checked keys have changed so often that only locks can hold them still. */
+  private locksChecks = false;
 
   /** `done` is called exactly once. */
   constructor(
@@ -106,8 +115,16 @@ export class Transaction {
 
   /** The items whose conditions the last attempt may not have come to test. */
   get untested(): Item[] {
-    const blocked = this.locks.flatMap((end) => (statusOf(end) === "locked" ? end.item : []));
-    return [this.call.first, ...blocked.filter(({ row }) => row !== this.call.first.row)];
+    const tested = [...this.locks, ...this.validations].flatMap((end) => (statusOf(end) === "locked" ? [] : end.item));
+    return [this.call.first, ...this.call.others.filter((item) => !tested.includes(item))];
+  }
+
+  private get unlockedChecks(): Item[] {
+    return this.locksChecks ? [] : this.call.others.filter(({ list }) => list === "checks");
+  }
+
+  private get lockedOthers(): Item[] {
+    return this.call.others.filter(({ list }) => list === "writes" || this.locksChecks);
   }
 
   /** A call without a name gets one, by which its own coordinator recognizes a commit that others have completed. */
@@ -121,11 +138,14 @@ export class Transaction {
     return { id, body: new Uint8Array(BODY_BYTES) };
   }
 
-  /** Later attempts lock the first key too, or a stream of single writes would overtake each of them. */
   private lockedBy({ version }: Attempt): readonly Item[] {
-    const { first, others } = this.call;
-    if (version === this.since || others.length === 0) return others;
-    return [...others, { ...first, wanted: { ...first.wanted, op: undefined } }];
+    const { first } = this.call;
+    const others = this.lockedOthers;
+    const withFirst = (op: Item["wanted"]["op"]) => [...others, { ...first, wanted: { ...first.wanted, op } }];
+    // An attempt that validates takes effect before its decision, so the first key's old value must be out of reach.
+    if (this.unlockedChecks.length > 0) return withFirst(PLACEHOLDER);
+    // Later attempts lock the first key too, or a stream of single writes would overtake each of them.
+    return version === this.since || others.length === 0 ? others : withFirst(undefined);
   }
 
   private lock(attempt: Attempt): void {
@@ -138,16 +158,32 @@ export class Transaction {
       (item, onEnd) => this.send(attempt, item, step, onEnd),
       (ends) => {
         this.locks = ends;
-        if (ends.every((end) => statusOf(end) === "done")) this.decide(attempt, ends);
-        else if (this.call.id !== undefined && isRefusal(ends)) this.askVerdict(attempt, ends, NO_VERSION);
-        else this.abort(attempt, ends);
+        this.validations = [];
+        this.ifAllDone(attempt, ends, () => this.validate(attempt));
       },
     );
   }
 
+  private validate(attempt: Attempt): void {
+    new Validation(this.parts, this.unlockedChecks, this.since, this.call.time).begin((ends) => {
+      if (ends === undefined) {
+        this.locksChecks = true;
+        return this.abort(attempt, []);
+      }
+      this.validations = ends;
+      this.ifAllDone(attempt, ends, () => this.decide(attempt, this.locks));
+    });
+  }
+
+  private ifAllDone(attempt: Attempt, ends: readonly ItemEnd[], next: () => void): void {
+    if (ends.every((end) => statusOf(end) === "done")) next();
+    else if (this.call.id !== undefined && isRefusal(ends)) this.askVerdict(attempt, ends, NO_VERSION);
+    else this.abort(attempt, ends);
+  }
+
   private decide(attempt: Attempt, locks: readonly ItemEnd[]): void {
-    const { first, others, beganMs } = this.call;
-    this.send(attempt, first, { kind: "decide", beganMs, others: others.map(({ row }) => row) }, (end) => {
+    const { first, beganMs } = this.call;
+    this.send(attempt, first, { kind: "decide", beganMs, others: this.lockedOthers.map(({ row }) => row) }, (end) => {
       if (isCommitOf(attempt, end)) this.commit(attempt);
       else if ("failure" in end) this.giveUp(attempt, end.failure);
       else this.askVerdict(attempt, [...locks, end], attempt.version);
@@ -239,7 +275,7 @@ export class Transaction {
 
   private complete({ version, onEnd }: Attempt): void {
     const { parts, call } = this;
-    const others = call.others.map(({ row }) => row);
+    const others = this.lockedOthers.map(({ row }) => row);
     if (others.length === 0) onEnd();
     else complete(parts, call.first.row, { kind: "record", attempt: version, others }, cleanupTime(parts), onEnd);
   }

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
-import type { Put } from "../../../../src/core/crdt/operation.js";
+import type { Delete, Put } from "../../../../src/core/crdt/operation.js";
 import type { HoldOutcome } from "../../../../src/core/node/cluster-hold.js";
 import { ownersIn, partitionOf } from "../../../../src/core/ring/layout.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
@@ -136,6 +136,23 @@ test("a lock that arrives during the hold is followed by no decision", () => {
   scene.transact();
   scene.take();
   assert.deepEqual(scene.restored(scene.other), ["old", "old"]);
+});
+
+test("a check of a value that was written between two snapshots is followed by no decision", () => {
+  const scene = new Scene();
+  const { cluster, first, other } = scene;
+  const change = (op: Put | Delete) =>
+    cluster.write(scene.bystander, { ...COMMON, key: other.key, op, context: EMPTY_CONTEXT, takesLatest: true });
+  change({ kind: "delete" });
+  scene.delayMessagesTo(other);
+  const writes = [{ bucket: COMMON.bucket, key: first.key, op: putOf("new") }];
+  const checks = [{ bucket: COMMON.bucket, key: other.key, condition: { kind: "present" } } as const];
+  cluster.member(scene.coordinator).transact({ writes, checks, deadlineMs: COMMON.deadlineMs }, () => {});
+  scene.take();
+  assert.deepEqual(
+    scene.restored(other, () => change(putOf("new"))),
+    ["old", ""],
+  );
 });
 
 test("a decision that arrives during the hold resolves no lock", () => {

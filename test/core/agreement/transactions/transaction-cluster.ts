@@ -20,6 +20,7 @@ import { Reader, textOf, utf8 } from "../../../../src/util/bytes.js";
 
 /** The bytes of a frame before its message. */
 const HEADER_BYTES = 12;
+const messageIn = (frame: Uint8Array) => readMessage(new Reader(frame.subarray(HEADER_BYTES)));
 
 export const BUCKET = "accounts";
 export const QUORUM = { level: "QUORUM", deadlineMs: 2000, hedge: DEFAULT_HEDGE, readRepair: true } as const;
@@ -55,10 +56,36 @@ export class TransactionCluster extends SimCluster {
   lose(isLost: (message: Message) => boolean): () => void {
     const { network } = this;
     const depart = network.depart.bind(network);
-    const arrives = (frame: Uint8Array) => !isLost(readMessage(new Reader(frame.subarray(HEADER_BYTES))));
+    const arrives = (frame: Uint8Array) => !isLost(messageIn(frame));
     network.depart = (from, to, frames) => depart(from, to, frames.filter(arrives));
     return () => {
       network.depart = depart;
+    };
+  }
+
+  /** Holds some messages back for so long from now, and then sends them. */
+  detain(isDetained: (message: Message) => boolean, forMs: number): void {
+    const { network, clock } = this;
+    const depart = network.depart.bind(network);
+    const untilMs = clock.nowMs() + forMs;
+    network.depart = (from, to, frames) => {
+      const late = frames.filter((frame) => clock.nowMs() < untilMs && isDetained(messageIn(frame)));
+      const others = frames.filter((frame) => !late.includes(frame));
+      if (late.length > 0) clock.after(untilMs - clock.nowMs(), () => depart(from, to, late));
+      depart(from, to, others);
+    };
+  }
+
+  /** Puts a key again and again, until the returned function is called. */
+  keepChanging(at: string, key: string, pauseMs = 5): () => void {
+    let isOver = false;
+    const put = () => {
+      const request = { ...putOf(key, "1"), ...QUORUM, context: EMPTY_CONTEXT };
+      if (!isOver) this.member(at).write(request, () => this.clock.after(pauseMs, put));
+    };
+    put();
+    return () => {
+      isOver = true;
     };
   }
 

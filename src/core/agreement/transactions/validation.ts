@@ -1,0 +1,81 @@
+/**
+ * Tests the checks of an attempt without locking their keys, so that any number of transactions can check one key and
+ * none holds up its writers (Tu et al., "Silo", 2013).
+ *
+ * The attempt has locked all keys that it writes, and nobody reads or changes these before its outcome is known. So it
+ * can take effect at any moment from now until its decision. Validation finds such a moment at which all checks hold.
+ * What becomes of the checked keys afterwards does not matter.
+ */
+
+import { each } from "../../../util/each.js";
+import type { RequestTime } from "../../../util/request-time.js";
+import type { CoordinatorParts } from "../../coordinator/coordinator.js";
+import { NO_VERSION } from "../../crdt/agreed.js";
+import { compareStamps, type Stamp } from "../../crdt/stamp.js";
+import type { Condition } from "../../rpc/agreement-messages.js";
+import { holds } from "../agreed-rules.js";
+import type { Item, ItemEnd } from "./transaction.js";
+import { SlotWaiter } from "./transaction-finish.js";
+import { lookAt } from "./transaction-step.js";
+
+const ROUNDS_MAX = 3;
+
+export class Validation {
+  constructor(
+    private readonly parts: CoordinatorParts,
+    private readonly checks: readonly Item[],
+    /** The version of the transaction's first attempt. */
+    private readonly since: Stamp,
+    private readonly time: RequestTime,
+  ) {}
+
+  /** Answers for each check as its lock would, or with undefined if they hold, but their keys keep changing. */
+  begin(done: (ends: readonly ItemEnd[] | undefined) => void): void {
+    const round = (number: number, before: readonly ItemEnd[]): void =>
+      each<Item, ItemEnd>(
+        this.checks,
+        (item, onEnd) => this.test(item, onEnd),
+        (ends) => {
+          const isStopped = ends.some((end) => "failure" in end || end.status !== "done");
+          const isOneMoment = ends.length === 1 || ends.every((end, index) => heldAtStart(end, before[index]));
+          if (isStopped || isOneMoment) done(ends);
+          else if (number < ROUNDS_MAX) round(number + 1, ends);
+          else done(undefined);
+        },
+      );
+    round(1, []);
+  }
+
+  private test(item: Item, done: (end: ItemEnd) => void): void {
+    const { parts, time, since } = this;
+    const { row, wanted } = item;
+    const waiter = new SlotWaiter(parts, row, time, since);
+    const look = (hasWaited: boolean): void =>
+      lookAt(parts, row, time, (end) => {
+        if ("failure" in end) return done({ ...end, row, item });
+        const slot = end.state?.slot;
+        // Another lock than the one that was met has come during this test, so the version below it is new enough.
+        const isCurrent = slot?.kind !== "lock" || (hasWaited && !waiter.isWaitingFor(slot));
+        if (isCurrent) done({ ...end, row, item, status: holds(wanted.condition, end.state) ? "done" : "unmet" });
+        else if (waiter.givesWayTo(slot)) done({ ...end, row, item, status: "locked" });
+        else waiter.wait(slot, (failure) => (failure === undefined ? look(true) : done({ failure, row, item })));
+      });
+    look(false);
+  }
+}
+
+/**
+ * Whether a check that holds did so when its round began. Versions only rise, so it did if the key has a version that
+ * was known by then: to the client, or from the round before. A key that was never written has had no other version.
+ */
+function heldAtStart(end: ItemEnd, before: ItemEnd | undefined): boolean {
+  return namesOneVersion(end.item.wanted.condition) || compareStamps(versionIn(end), versionIn(before)) === 0;
+}
+
+function namesOneVersion(condition: Condition): boolean {
+  return condition.kind === "unchanged" || (condition.kind === "versions" && condition.versions.length === 1);
+}
+
+function versionIn(end: ItemEnd | undefined): Stamp {
+  return end === undefined || "failure" in end ? NO_VERSION : (end.state?.version ?? NO_VERSION);
+}
