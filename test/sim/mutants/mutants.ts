@@ -21,6 +21,7 @@ import { HINT_MUTANTS, REAPER_MUTANTS } from "./tombstone-mutants.js";
 import { DIRECTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from "./transaction-mutants.js";
 import { TURN_MUTANTS } from "./turn-mutants.js";
 import { LATTICE_MUTANTS, MINTING_MUTANTS } from "./update-mutants.js";
+import { VALIDATION_MUTANTS } from "./validation-mutants.js";
 
 export const MUTANTS: readonly Mutant[] = [
   ...MERGE_MUTANTS,
@@ -45,6 +46,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...DIRECTED_TRANSACTION_MUTANTS,
   ...TURN_MUTANTS,
+  ...VALIDATION_MUTANTS,
   ...AGREEMENT_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...HOLD_MUTANTS,
