@@ -36,6 +36,22 @@ test("a transfer is whole, stays, counts once, and is not both made and refused"
   assert.match(verdictOn(["0:-5 ", "0:5 ", 1], "refused"), /had committed was refused/);
 });
 
+test("a commit has not missed a known change of what it checks, nor a commit that has missed it", () => {
+  const verdictOnCheck = (text: string, isKnown: boolean) => {
+    const host = newHost();
+    const ledger = new Ledger(host, ["a", "b"]);
+    const a = { key: "a", text: "0:0 ", versionUs: 1 };
+    ledger.newCall(["a"], isKnown ? [] : [{ key: "b", text: "" }]);
+    if (isKnown) ledger.begin("read")([a]);
+    ledger.newCall(["b"], [{ key: "a", text }]);
+    ledger.begin("read")([a, { key: "b", text: "1:0 ", versionUs: 2 }]);
+    return host.violations.join("\n");
+  };
+  assert.equal(verdictOnCheck("0:0 ", true) + verdictOnCheck("0:0 ", false), "");
+  assert.match(verdictOnCheck("", true), /outdated check/);
+  assert.match(verdictOnCheck("", false), /write skew/);
+});
+
 test("an agreed value expires once, at a time that some clock allows", () => {
   const value = { versionUs: 1, expiresAtMs: 1000 };
   const verdictOnReads = (...reads: [atMs: number, isFound: boolean][]) => {

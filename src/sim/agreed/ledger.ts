@@ -5,6 +5,8 @@
  * - No account loses a booking (history.ts).
  * - Keys that are read together show each call in all of its keys or in none, and all accounts add up to 0.
  * - A call commits with one version however often it is sent, and never if it was refused.
+ * - A call does not commit if an account that it checks was known to have changed when it began.
+ * - Of two calls that each check an account which the other writes, one has seen the other: there is no write skew.
  */
 import { History } from "./history.js";
 import type { AgreedHost } from "./load.js";
@@ -20,8 +22,13 @@ export interface Found {
   readonly versionUs: number;
 }
 
+/** An account that a call does not write, and the value that it must still have. */
+type Checked = Pick<Found, "key" | "text">;
+
 interface Call {
   readonly keys: readonly string[];
+  readonly checked: readonly Checked[];
+  readonly isOutdated: boolean;
   versionUs?: number;
   isMade?: true;
   isRefused?: true;
@@ -43,8 +50,11 @@ export class Ledger {
   }
 
   /** Returns the number of a new call that writes these keys. */
-  newCall(keys: readonly string[]): number {
-    return this.calls.push({ keys }) - 1;
+  newCall(keys: readonly string[], checked: readonly Checked[] = []): number {
+    const isOutdated = checked.some(
+      ({ key, text }) => text.length < (this.accounts.get(key) as History).longest.length,
+    );
+    return this.calls.push({ keys, checked, isOutdated }) - 1;
   }
 
   /** Begins a read or a call. The result checks what the read has found, or what the call has committed. */
@@ -86,11 +96,23 @@ export class Ledger {
     }
   }
 
+  private checkChecked(name: string, call: Call, number: number): void {
+    const { violations, checks } = this.host;
+    checks.count("transactionChecks");
+    if (call.isOutdated)
+      violations.push(`${name}: a transaction has committed with an outdated check (call ${number})`);
+    const rival = this.calls.findIndex(
+      (other, index) => other.isMade && hasMissed(call, other, index) && hasMissed(other, call, number),
+    );
+    if (rival >= 0) violations.push(`${name}: two transactions have a write skew (calls ${rival} and ${number})`);
+  }
+
   private checkOnce(name: string, { text, versionUs }: Found): void {
     const { violations } = this.host;
     const numbers = [...bookingsIn(text).keys()];
     for (const number of numbers) {
       const call = this.calls[number] as Call;
+      if (!call.isMade && call.checked.length > 0) this.checkChecked(name, call, number);
       call.isMade = true;
       if (call.isRefused) violations.push(`${name}: a refused transaction has committed (call ${number})`);
       if (number !== numbers.at(-1)) continue;
@@ -99,6 +121,11 @@ export class Ledger {
       if (call.versionUs !== versionUs) violations.push(`${name}: a transaction has counted twice (call ${number})`);
     }
   }
+}
+
+/** Whether a call has checked an account as it was before the writer with this number. */
+function hasMissed({ checked }: Call, writer: Call, number: number): boolean {
+  return checked.some(({ key, text }) => writer.keys.includes(key) && !bookingsIn(text).has(number));
 }
 
 /** The amounts by the numbers of their calls, the oldest first. */

@@ -8,6 +8,7 @@
  */
 import type {
   ReadTogetherOutcome,
+  TransactionCheck,
   TransactionWrite,
   TransactOutcome,
   TransactRequest,
@@ -59,8 +60,9 @@ export class Transfers implements AgreedLoad {
 
   begin(node: NodeId): void {
     const { random } = this.host;
-    const kind = pick(random, ["transfer", "transfer", "transfer", "notice", "audit", "glance"] as const);
+    const kind = pick(random, ["transfer", "transfer", "transfer", "skew", "notice", "audit", "glance"] as const);
     if (kind === "transfer") this.transfer(node);
+    else if (kind === "skew") this.trySkew(node);
     else if (kind === "notice") this.writeNotices(node);
     else this.read(node, kind === "audit" ? [...this.accounts, ...NOTICES] : [pick(random, this.accounts)], () => {});
   }
@@ -119,13 +121,39 @@ export class Transfers implements AgreedLoad {
     });
   }
 
+  /** Sends two calls at once. Each books 0 on one account and checks the other, so at most one may commit. */
+  private trySkew(node: NodeId): void {
+    const { cluster, random } = this.host;
+    const keys = shuffled(random, this.accounts).slice(0, 2);
+    this.read(node, keys, (views) => {
+      const found = views.map((view, index) => ({
+        key: keys[index] as string,
+        text: textIn(view),
+        condition: unchangedSince(view),
+      }));
+      for (const own of found) {
+        const coordinator = pick(random, cluster.members);
+        if (!this.host.serves(coordinator)) continue;
+        const checked = found.filter((other) => other !== own);
+        const number = this.ledger.newCall([own.key], checked);
+        const checks = checked.map(({ key, condition }) => ({ ...cellNamed(key), condition }));
+        this.call(coordinator, number, [{ ...own, text: own.text + bookingText(number, 0) }], checks);
+      }
+    });
+  }
+
   private writeNotices(node: NodeId): void {
     const number = this.ledger.newCall(NOTICES);
     this.call(node, number, signed(NOTICES, number));
   }
 
   /** Sends a call until its client knows the outcome, or gives up. Commits are checked even if their answer is lost. */
-  private call(first: NodeId, number: number, writes: readonly Write[]): void {
+  private call(
+    first: NodeId,
+    number: number,
+    writes: readonly Write[],
+    checks: readonly TransactionCheck[] = [],
+  ): void {
     const { cluster, random, noted } = this.host;
     const name = `transaction ${number}`;
     const request = this.requestOf(first, number, writes);
@@ -151,7 +179,7 @@ export class Transfers implements AgreedLoad {
       if (isOver || sends === SENDS_MAX || !this.host.serves(node)) return;
       const attempt = ++sends;
       this.host.say(`${name} is sent to ${node}: ${writes.map(({ key }) => key).join(", ")}`);
-      cluster.member(node).transact({ ...request, isFirst: attempt === 1 }, (outcome) => {
+      cluster.member(node).transact({ ...request, checks, isFirst: attempt === 1 }, (outcome) => {
         this.host.say(`${name} at ${node}: ${outcome.ok ? "committed" : outcome.failure.kind}`);
         onOutcome(outcome, attempt === sends && !happens(random, LOST_ANSWER_CHANCE));
       });
@@ -160,11 +188,10 @@ export class Transfers implements AgreedLoad {
     send(first);
   }
 
-  private requestOf(node: NodeId, number: number, writes: readonly Write[]): TransactRequest {
+  private requestOf(node: NodeId, number: number, writes: readonly Write[]): Omit<TransactRequest, "checks"> {
     const { cluster, random } = this.host;
     return {
       writes: writes.map(({ key, text, condition }) => ({ ...cellNamed(key), op: putOf(text), condition })),
-      checks: [],
       id: { id: utf8(`${number}`.padEnd(ID_BYTES)), body: new Uint8Array(BODY_BYTES) },
       // A real client copies the clock of a node too.
       beganMs: cluster.member(node).describe().clockMs,

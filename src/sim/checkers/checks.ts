@@ -36,6 +36,7 @@ export const CHECKS = {
   agreedTidy: "agreement: in the end no lock or due value is left",
   transactionSum: "transactions: the accounts keep their sum",
   transactionWhole: "transactions: all writes are seen, or none",
+  transactionChecks: "transactions: what a commit has checked was current, and there is no write skew",
   transactionOnce: "transactions: a call commits once, and never if refused",
   indexItems: "indexes: items match and are in order",
   indexKeys: "indexes: a query has each matching key",
