@@ -58,4 +58,10 @@ export const VALIDATION_MUTANTS: readonly DirectedMutant[] = [
     killedBy: [TESTS, "get locks in the end"],
     edits: [{ file: COORDINATOR, find: "this.locksChecks = true;", replace: "" }],
   },
+  {
+    name: "starving-calls-validate",
+    defect: "a call never commits if a key that it checks changes sooner than a validation comes",
+    killedBy: [TESTS, "keeps losing"],
+    edits: [{ file: VALIDATION, find: "caller === undefined", replace: "true" }],
+  },
 ];

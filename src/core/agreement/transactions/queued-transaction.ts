@@ -15,23 +15,29 @@ import { type Call, type Item, refusalWith, Transaction } from "./transaction.js
 import type { FailedItem, TransactOutcome, TransactRequest } from "./transaction-api.js";
 import { CONTENDED, failedWith, type TransactionParts } from "./transaction-attempt.js";
 import { sendStep } from "./transaction-step.js";
+import { starvingChecks } from "./validation.js";
 
 const REFUSING_SHARE = 0.75;
 
 export class QueuedTransaction {
   private readonly items: readonly Item[];
+  private readonly lockedChecks: readonly Item[];
   private readonly turn: RequestTurn;
 
   /** `done` is called exactly once. */
   constructor(
     private readonly parts: TransactionParts,
-    private readonly call: Omit<Call, "beforeRetry"> & { readonly caller: Caller | undefined },
+    private readonly call: Omit<Call, "beforeRetry" | "lockedChecks"> & { readonly caller: Caller | undefined },
     private readonly done: (outcome: TransactOutcome) => void,
   ) {
     const { first, others, time, caller } = call;
     this.items = [first, ...others];
     const keepers = keepersOf(parts, this.items);
-    this.turn = new RequestTurn(parts.turns, { keys: this.items.map(keyOf), keepers, time, caller });
+    this.lockedChecks = starvingChecks(parts, others, caller);
+    const keys = this.items.map((item) =>
+      this.lockedChecks.includes(item) ? { ...keyOf(item), isShared: false } : keyOf(item),
+    );
+    this.turn = new RequestTurn(parts.turns, { keys, keepers, time, caller });
   }
 
   begin(): void {
@@ -52,10 +58,10 @@ export class QueuedTransaction {
   }
 
   private run(): void {
-    const { parts, call, turn } = this;
+    const { parts, call, turn, lockedChecks } = this;
     const beforeRetry = (retry: () => void) =>
       turn.onConflict((status) => (status === "granted" ? retry() : this.done(CONTENDED)));
-    const transaction: Transaction = new Transaction(parts, { ...call, beforeRetry }, (outcome) => {
+    const transaction: Transaction = new Transaction(parts, { ...call, lockedChecks, beforeRetry }, (outcome) => {
       const failed = outcome.ok ? undefined : outcome.failed;
       const unmet = this.items.filter((item) => isAmong(failed ?? [], item)).map(keyOf);
       turn.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, unmet);

@@ -51,6 +51,8 @@ export interface Call extends Pick<TransactRequest, "id" | "isFirst"> {
   /** The write with the lowest row, so that all attempts of a call choose the same one. */
   readonly first: Item;
   readonly others: readonly Item[];
+  /** The checks among these that get a lock in place of a validation. */
+  readonly lockedChecks: readonly Item[];
   readonly beganMs: number;
   readonly time: RequestTime;
   /** Called after a conflict, when the call has no locks. If it does not call `retry`, the outcome is its own to tell. */
@@ -120,11 +122,15 @@ export class Transaction {
   }
 
   private get unlockedChecks(): Item[] {
-    return this.locksChecks ? [] : this.call.others.filter(({ list }) => list === "checks");
+    return this.call.others.filter((item) => !this.needsLock(item));
   }
 
   private get lockedOthers(): Item[] {
-    return this.call.others.filter(({ list }) => list === "writes" || this.locksChecks);
+    return this.call.others.filter((item) => this.needsLock(item));
+  }
+
+  private needsLock(item: Item): boolean {
+    return item.list === "writes" || this.locksChecks || this.call.lockedChecks.includes(item);
   }
 
   /** A call without a name gets one, by which its own coordinator recognizes a commit that others have completed. */

@@ -13,12 +13,29 @@ import type { CoordinatorParts } from "../../coordinator/coordinator.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { Condition } from "../../rpc/agreement-messages.js";
+import type { Caller } from "../../rpc/turn-messages.js";
 import { holds } from "../agreed-rules.js";
+import { seenUsOf } from "../turns/request-turn.js";
 import type { Item, ItemEnd } from "./transaction.js";
+import type { TransactionParts } from "./transaction-attempt.js";
 import { SlotWaiter } from "./transaction-finish.js";
 import { lookAt } from "./transaction-step.js";
 
 const ROUNDS_MAX = 3;
+/** A call starves when it has tried for as long as so many runs take, and at least for this time. */
+const STARVING_RUNS = 8;
+const STARVING_MS_MIN = 100;
+
+/**
+ * The checks of a starving call whose keys still change. They get locks, since a lock tests its key a round sooner after
+ * the client's read, and so may fit between two writes where a validation never does.
+ */
+export function starvingChecks(parts: TransactionParts, items: readonly Item[], caller: Caller | undefined): Item[] {
+  if (caller === undefined) return [];
+  if (caller.ageMs < Math.max(STARVING_MS_MIN, STARVING_RUNS * (caller.runMs + parts.turns.usualMs))) return [];
+  const recentUs = (parts.hybridClock.nowMs() - caller.ageMs / 2) * 1000;
+  return items.filter(({ list, wanted }) => list === "checks" && (seenUsOf(wanted.condition) ?? 0) > recentUs);
+}
 
 export class Validation {
   constructor(

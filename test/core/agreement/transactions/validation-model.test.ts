@@ -32,6 +32,10 @@ const SCENES: Readonly<Record<string, Scene & { readonly shows: readonly Mistake
     requests: [checking("bc", "a"), checking("a", "b"), checking("", "cb", "locking")],
     shows: ["validation-passes-locks"],
   },
+  "one check with a lock and one without": {
+    requests: [{ ...checking("bc", "a"), locked: "b" }, put("c"), put("b"), read("a")],
+    shows: ["first-lock-has-no-change"],
+  },
   "two keys that are never absent together": {
     absent: "b",
     requests: [{ kind: "validating", writes: "a", conditions: { b: "absent", c: "absent" } }, put("b"), expiry("c")],

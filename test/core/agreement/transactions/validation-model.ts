@@ -21,6 +21,8 @@ export interface Request {
   readonly kind: "validating" | "locking" | "single" | "expiry" | "read";
   /** Each letter is a key. The first written one has the outcome. */
   readonly writes?: string;
+  /** The checks that a validating request locks all the same. */
+  readonly locked?: string;
   readonly deletes?: true;
   readonly reads?: string;
   readonly conditions?: Readonly<Record<string, "unchanged" | "absent">>;
@@ -92,13 +94,13 @@ export class ValidationModel {
     return undefined;
   }
 
-  private phasesOf({ kind, writes = "", reads = "", conditions = {} }: Request, id: number): Step[][] {
+  private phasesOf({ kind, writes = "", reads = "", locked = "", conditions = {} }: Request, id: number): Step[][] {
     const { mistake } = this;
     const [first = "", ...others] = writes;
-    const checks = Object.keys(conditions).filter((key) => !writes.includes(key));
+    const checks = Object.keys(conditions).filter((key) => !(writes + locked).includes(key));
     const round = (keys: Iterable<string>) => [...keys].map((key) => this.read(id, key));
     if (kind === "read") return reads.length > 1 ? [round(reads), round(reads)] : [round(reads)];
-    const locks = others.map((key) => this.lock(id, key, true));
+    const locks = [...others, ...locked].map((key) => this.lock(id, key, others.includes(key)));
     const decision = [this.decide(id, first)];
     if (kind !== "validating") return [[...locks, ...checks.map((key) => this.lock(id, key, false))], decision];
     if (mistake !== "first-key-is-free") locks.push(this.lock(id, first, mistake !== "first-lock-has-no-change"));

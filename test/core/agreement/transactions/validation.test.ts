@@ -33,6 +33,10 @@ class Shop extends TransactionCluster {
     return { ...keyOf(key), condition: { kind: "versions", versions: [versionOf(found.view)] } };
   }
 
+  wasNeverLocked(name: string): boolean {
+    return this.states().every(({ key, slot, barredUs }) => key !== name || (slot ?? barredUs) === undefined);
+  }
+
   /** Begins a transaction that writes one key. The result waits for its outcome. */
   order(at: string, key: string, checks: TransactionCheck[], more: Partial<TransactRequest> = {}): () => string {
     let kind = "";
@@ -58,7 +62,7 @@ test("forty transactions that check one key take little longer than one, and lea
   };
   const aloneMs = msOf(1);
   assert.ok(msOf(40) < 2 * aloneMs);
-  assert.ok(shop.states().every(({ key, slot, barredUs }) => key !== "a" || (slot ?? barredUs) === undefined));
+  assert.ok(shop.wasNeverLocked("a"));
 });
 
 test("streams of readers and of writers of one key all commit", () => {
@@ -129,6 +133,22 @@ test("checks of keys that change all the time get locks in the end", () => {
   assert.equal(shop.order("n4", "c", [checkOf("a", "present"), checkOf("b", "present")])(), "ok");
   shop.run(200);
   assert.ok(!shop.hasSlots);
+});
+
+test("a call that keeps losing to single writes locks their key, and no other that it checks", () => {
+  const shop = new Shop();
+  shop.run(1000);
+  const outcomeAfter = (ageMs: number) => {
+    shop.put("n1", "a", "before the read");
+    shop.detain(isStep("verdict"), 60);
+    const caller = { name: "call", ageMs, runMs: 1 };
+    const order = shop.order("n4", "c", [shop.unchanged("b"), shop.unchanged("a")], { caller });
+    shop.run(30);
+    assert.equal(kindOf(shop.put("n1", "a", "before the validation")), "ok");
+    return order();
+  };
+  assert.deepEqual([50, 1000].map(outcomeAfter), ["unmet", "ok"]);
+  assert.ok(shop.wasNeverLocked("b"));
 });
 
 test("a check waits for one lock, and not for the next", () => {
