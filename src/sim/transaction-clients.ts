@@ -28,6 +28,8 @@ interface ClientsHost {
   readonly clock: Clock;
   readonly keys: readonly number[];
   readonly history: TransactionHistory;
+  /** Whether the clients do nothing but race for keys that they check. */
+  readonly isAboutChecks: boolean;
   /** Brings a request to some node, perhaps late or never. */
   atSomeNode(begin: (node: WalkNode) => void): void;
 }
@@ -54,6 +56,7 @@ export class TransactionClients {
       isOver = true;
     };
     clock.after(DEADLINE_MS, next);
+    if (this.host.isAboutChecks) return this.race(next);
     const some = shuffled(random, keys).slice(0, 1 + below(random, 3));
     const kind = pick(random, ["read", "read", "blind", "update", "update"]);
     if (kind === "blind") this.write(some, new Map(), next);
@@ -75,9 +78,25 @@ export class TransactionClients {
     );
   }
 
-  private write(keys: readonly number[], versions: Versions, done: () => void): void {
+  /** One transaction checks a key while a rival writes it. The rival checks what the first one writes, or reads it later. */
+  private race(done: () => void): void {
+    const { random, clock } = this.host;
+    const keys = shuffled(random, this.host.keys).slice(0, 2);
+    const [written, checked] = keys as [number, number];
+    this.read(keys, (versions) => {
+      if (versions === undefined) return done();
+      this.write(keys, versions, done, 0);
+      clock.after(below(random, 20), () => {
+        if (happens(random, 0.5)) this.write([checked, written], versions, () => {}, 0);
+        else this.write([checked], new Map(), () => this.read([written], () => {}));
+      });
+    });
+  }
+
+  /** Writes the first key. Each other one is written with this chance, and otherwise checked. */
+  private write(keys: readonly number[], versions: Versions, done: () => void, chance = 0.6): void {
     const { random, history, clock } = this.host;
-    const written = keys.filter((_key, index) => index === 0 || happens(random, 0.6));
+    const written = keys.filter((_key, index) => index === 0 || happens(random, chance));
     const operation = history.begin(written);
     for (const [key, { timeUs }] of versions) operation.seen.set(key, timeUs);
     const itemOf = (key: number) => ({ ...addressOf(key), condition: conditionOn(versions.get(key)) });

@@ -19,6 +19,9 @@ import { DEADLINE_MS, LIMITS, ringOf, SKEW_MS, type WalkHost, WalkNode } from ".
 import { WalkStorage } from "./walk-storage.js";
 
 const LATE_MS = [30, 300, 3000];
+/** One walk in so many is about checks. Its decisions are slow, so that much can happen after a validation. */
+const CHECKS_EVERY = 4;
+const SLOW_DECISION_MS_MAX = 100;
 const UPKEEP_MS = 400;
 /** After this time without faults, all requests and late messages have ended. */
 const CALM_MS = 12_000;
@@ -31,7 +34,7 @@ interface WalkResult {
 }
 
 export function walkTransactions(seed: number): WalkResult {
-  const walk = new TransactionWalk(new SeededRandom(seed));
+  const walk = new TransactionWalk(new SeededRandom(seed), seed % CHECKS_EVERY === 0);
   const fault = walk.run();
   const made = walk.history.operations.filter(({ written, madeUs }) => written.length > 1 && madeUs !== undefined);
   return { fault, commits: made.length };
@@ -51,7 +54,10 @@ class TransactionWalk implements WalkHost {
   private crashRate: number;
   private actors = 0n;
 
-  constructor(readonly random: Random) {
+  constructor(
+    readonly random: Random,
+    readonly isAboutChecks: boolean,
+  ) {
     this.ids = Array.from({ length: pick(random, [3, 3, 5]) }, (_, index) => `n${index + 1}`);
     this.keys = Array.from({ length: pick(random, [2, 3, 6]) }, (_, index) => index);
     this.ring = ringOf(this.ids);
@@ -69,7 +75,7 @@ class TransactionWalk implements WalkHost {
   run(): string | undefined {
     const clients = new TransactionClients(this);
     for (const id of this.ids) this.keepUp(id);
-    for (let count = 2 + below(this.random, 4); count > 0; count--) clients.run();
+    for (let count = this.isAboutChecks ? 2 : 2 + below(this.random, 4); count > 0; count--) clients.run();
     while (!clients.isDone) this.runFor(10);
     this.mishapRate = 0;
     this.crashRate = 0;
@@ -130,7 +136,9 @@ class TransactionWalk implements WalkHost {
       if (!from.isRunning && happens(this.random, 0.5)) return;
       this.nodeOf(to).handle(from.id, request, (reply) => this.travel(() => answer(reply)));
     };
-    this.travel(arrive);
+    const isSlow = this.isAboutChecks && request.kind === "propose" && request.step?.kind === "decide";
+    if (isSlow) this.clock.after(below(this.random, SLOW_DECISION_MS_MAX), () => this.travel(arrive));
+    else this.travel(arrive);
     this.clock.after(timeoutMs, () => answer(undefined));
     const repeatRate = request.kind !== "propose" ? this.mishapRate : request.step && 4 * this.mishapRate;
     if (happens(this.random, repeatRate ?? 0)) this.clock.after(this.lateMs(), arrive);

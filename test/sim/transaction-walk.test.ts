@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { walkTransactions } from "../../src/sim/transaction-walk.js";
 
 test("walks over transactions have commits, and show no violation", () => {
-  const results = [1, 2, 3].map(walkTransactions);
+  const results = [1, 2, 3, 4].map(walkTransactions);
   assert.deepEqual(
     results.flatMap(({ fault }) => fault ?? []),
     [],
