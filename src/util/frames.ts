@@ -52,8 +52,9 @@ interface FrameSocket {
 /** Writes payloads as frames with one system call. */
 export function writeFrames(socket: FrameSocket, payloads: readonly Uint8Array[]): void {
   const buffers = packFrames(payloads);
-  // A corked socket takes a slower path through Node's streams.
-  if (buffers.length === 1) return void socket.write(buffers[0] as Buffer);
+  const [first] = buffers;
+  // Corking takes a slower path through Node's streams. Large writes need it, or no "drain" would follow a quick one.
+  if (first !== undefined && buffers.length === 1 && first.length < PACKED_BYTES_MAX) return void socket.write(first);
   socket.cork();
   for (const buffer of buffers) socket.write(buffer);
   socket.uncork();

@@ -151,6 +151,7 @@ test("parameters reach the store", async () => {
     readRepair: false,
     hedge,
     isInParts: undefined,
+    lateNode: undefined,
   });
   const expiries: [path: string, expiresAtMs: number | undefined][] = [
     ["users/keys/a", undefined],
