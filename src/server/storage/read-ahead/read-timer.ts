@@ -13,6 +13,8 @@ const ROW_MS = 0.02;
 const BYTE_MS = 2e-6;
 /** Asking for the time in the run queue takes a system call, so that is done only for so long after a slow read. */
 const WATCH_MS = 2000;
+/** Quick reads in a row share that call. At worst, a slow read after them then seems shorter by this time. */
+const SHARED_MS = 0.5;
 
 /** The system's counters, which only rise. */
 export interface Counters {
@@ -33,16 +35,22 @@ const SYSTEM: Counters = {
 export class ReadTimer {
   private startedMs = 0;
   private queuedAtStartMs: number | undefined;
+  private askedMs = 0;
   private blocksRead = 0;
   private watchUntilMs = 0;
 
   constructor(private readonly counters: Counters = SYSTEM) {}
 
   start(): void {
-    // A thread often loses its core at the end of a system call, so the clock is read last here, and first in `stop`.
+    const { counters } = this;
     const isWatching = this.startedMs < this.watchUntilMs;
-    this.queuedAtStartMs = isWatching ? this.counters.queuedMs() : undefined;
-    this.startedMs = this.counters.nowMs();
+    if (!isWatching) this.queuedAtStartMs = undefined;
+    else if (this.queuedAtStartMs === undefined || counters.nowMs() - this.askedMs > SHARED_MS) {
+      this.askedMs = counters.nowMs();
+      this.queuedAtStartMs = counters.queuedMs();
+    }
+    // A thread often loses its core at the end of a system call, so the clock is read last here, and first in `stop`.
+    this.startedMs = counters.nowMs();
   }
 
   /** Returns how long the read has waited for the disk, given what it has found. */
