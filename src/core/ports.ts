@@ -104,6 +104,8 @@ export type Ability = (typeof ABILITIES)[number];
 export interface Write {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
+  /** Whether the writer knows that the key has a record already, which spares others a read. The storage ignores it. */
+  readonly isOverwrite?: boolean;
   /** Set if the batch of this write must survive a power cut, even under `durability: os`. */
   readonly mustSync?: true;
   /** The storage format that the store has from this row on, so that releases which do not know it refuse the store. */

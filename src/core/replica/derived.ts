@@ -32,6 +32,8 @@ export class RecordChange {
   /** The storage key of the row that the record belongs to. */
   readonly row: Uint8Array;
   readonly isAccepted: boolean;
+  /** See `Write`. */
+  readonly isOverwrite: boolean;
   /** The encoded state after the write, or undefined if there is none. */
   readonly after: Uint8Array | undefined;
   private stored: { readonly state: Uint8Array | undefined } | undefined;
@@ -40,9 +42,10 @@ export class RecordChange {
   constructor(
     private readonly storage: Pick<Storage, "latest">,
     readonly bucket: string,
-    { key, value }: Write,
+    { key, value, isOverwrite = false }: Write,
   ) {
     this.key = key;
+    this.isOverwrite = isOverwrite;
     this.isAccepted = key[0] === SPACE.agreements;
     this.row = this.isAccepted ? rowOfAgreementKey(key) : key;
     // The record was made just now, so its checksum is not verified.

@@ -52,8 +52,8 @@ export class KeyDirectory implements Deriver {
     }
     if (this.suspects.size > 0) this.suspects.delete(bytesToMapKey(entry));
     this.checking?.delete(bytesToMapKey(entry));
-    // On a slow disk the row has been read ahead, and its entry has not.
-    if (storage.isSlow?.() === true && change.before() !== undefined) return;
+    // The row got its entry when it was first written, or gets it from the build that is under way.
+    if (change.isOverwrite) return;
     if (unlessDamaged(() => storage.latest(entry), undefined) === undefined) batch.push(this.upkeep.add(change.row));
   }
 

@@ -223,7 +223,7 @@ export class Merkle {
   }
 
   private batchOf(row: Uint8Array, before: Uint8Array | undefined, after: Uint8Array | undefined): Write[] {
-    const batch: Write[] = [{ key: row, value: after }];
+    const batch: Write[] = [{ key: row, value: after, isOverwrite: before !== undefined }];
     for (const deriver of this.derivers) deriver.derive(row, before, after, batch);
     return batch;
   }
