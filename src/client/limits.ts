@@ -41,7 +41,7 @@ export const CLIENT_LIMITS = {
   retryTokensMax: 50,
 
   /** A slow read is sent to a second node when the first exceeds its usual time, but not earlier than this. */
-  hedgeMsMin: 5,
+  hedgeMsMin: 2,
   /** A slow read is sent to a second node after this time at the latest. */
   hedgeMsMax: 250,
   /** A slow read is sent to a second node after this time as long as the usual time of the first is unknown. */
