@@ -17,7 +17,7 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { availableParallelism, tmpdir } from "node:os";
+import { availableParallelism, constants, setPriority, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -55,7 +55,9 @@ const TOGETHER = [
   ["core/crdt"],
 ];
 /** Long tests whose names begin so run first. They do the same each time, so a failure there is never a matter of luck. */
-const DETERMINISTIC = ["sim/simulation", "sim/", "core/crdt/", "core/agreement/"];
+const DETERMINISTIC = ["sim/", "core/crdt/", "core/agreement/"];
+/** This one takes minutes, and no real time matters to it. So it runs beside all others, while they leave a core idle. */
+const IN_IDLE_TIME = "sim/simulation.long.ts";
 /** These take longest among the tests with real processes. They start first, so that no core is idle at the end. */
 const LONGEST = ["bench/", "web/"];
 /** So many of the other long tests run at a time. */
@@ -109,7 +111,10 @@ if (sources.length === 0 || missing !== undefined) {
 const scratch = mkdtempSync(join(tmpdir(), "murmur-tests-"));
 process.once("exit", () => rmSync(scratch, { recursive: true, force: true }));
 let isInterrupted = false;
+process.env.MURMUR_TEST_NODE_FLAGS ??= V8_FLAGS.join(" ");
+const ending = new AbortController();
 process.exitCode = isLong ? await runLong() : await runShort();
+ending.abort();
 
 function compiled(source: string): string {
   return join(root, "dist", "test", source.replace(/\.ts$/, ".js"));
@@ -142,8 +147,10 @@ async function runLong(): Promise<number> {
     while (queue.length > 0 && !isInterrupted && (keepsGoing || failed.length === 0)) {
       const name = queue.shift() as string;
       const startedMs = performance.now();
-      const minutesMax = Math.min(LONG_FILE_MINUTES_MAX, (endMs - startedMs) / MS_PER_MINUTE);
+      const minutesLeft = (endMs - startedMs) / MS_PER_MINUTE;
+      const minutesMax = name === IN_IDLE_TIME ? minutesLeft : Math.min(LONG_FILE_MINUTES_MAX, minutesLeft);
       const { code, output } = minutesMax > 0 ? await runAndShow(name, minutesMax) : { code: 1, output: "" };
+      if (ending.signal.aborted) return;
       const seconds = Math.round((performance.now() - startedMs) / 1000);
       times.push({ name, seconds });
       if (code !== 0) failed.push(name);
@@ -151,13 +158,15 @@ async function runLong(): Promise<number> {
       process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${seconds} s)\n`);
     }
   };
-  for (const { title, names, atOnce } of stagesOf(sources)) {
+  const inIdleTime = runInTurn(sources.filter((name) => name === IN_IDLE_TIME));
+  for (const { title, names, atOnce } of stagesOf(sources.filter((name) => name !== IN_IDLE_TIME))) {
     const startedMs = performance.now();
     if (names.length === 0) continue;
     await Promise.all(Array.from({ length: atOnce }, () => runInTurn(names)));
     if (names.length > 0) break;
     process.stderr.write(`the ${title} took ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
   }
+  if (keepsGoing || failed.length === 0) await inIdleTime;
   const slowest = times.sort((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
   process.stderr.write(`slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds} s`).join(", ")}\n`);
   // The end of a long output is what one reads, and often all that is kept.
@@ -208,6 +217,7 @@ async function run(
     stdio: ["inherit", output, output],
     detached: true,
   });
+  if (files.includes(compiled(IN_IDLE_TIME))) runInIdleTime(runner);
   const forward = (signal: NodeJS.Signals) => {
     isInterrupted = true;
     kill(runner, signal);
@@ -221,6 +231,19 @@ async function run(
   clearTimeout(timer);
   process.off("SIGINT", forward).off("SIGTERM", forward);
   return code ?? 1;
+}
+
+/** Gives a runner the lowest priority, and ends it when another test has failed. */
+function runInIdleTime(runner: ChildProcess): void {
+  const { PRIORITY_LOW } = constants.priority;
+  ending.signal.addEventListener("abort", () => runner.exitCode === null && kill(runner, "SIGKILL"));
+  try {
+    setPriority(runner.pid as number, PRIORITY_LOW);
+    // Linux first shares the cores among the groups of detached processes, which have priorities of their own.
+    writeFileSync(`/proc/${runner.pid}/autogroup`, String(PRIORITY_LOW));
+  } catch {
+    // Other systems have no such file.
+  }
 }
 
 /** Ends the test runner and all processes that it and its tests have started. */

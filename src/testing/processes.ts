@@ -92,7 +92,7 @@ const END_DEADLINE_MS = 10_000;
  * A child process, with the end of its log.
  *
  * By default it gets none of the settings with which this process was started: no flags (--inspect, --test, loaders),
- * no NODE_OPTIONS, no arguments.
+ * no NODE_OPTIONS, no arguments. The variable MURMUR_TEST_NODE_FLAGS gives it flags of its own.
  */
 export class Forked {
   /** Resolves with how the process ended, in words, after the last line of its log. */
@@ -108,7 +108,7 @@ export class Forked {
     const { NODE_OPTIONS: _options, NODE_V8_COVERAGE: _coverage, ...inherited } = process.env;
     this.child = fork(file, argv, {
       env: { ...(options.inheritsSettings ? process.env : inherited), ...options.env },
-      execArgv: options.inheritsSettings ? process.execArgv : [],
+      execArgv: options.inheritsSettings ? process.execArgv : (process.env.MURMUR_TEST_NODE_FLAGS?.match(/\S+/g) ?? []),
       detached: options.detached ?? false,
       serialization: "advanced",
       stdio: ["ignore", "ignore", "pipe", "ipc"],
