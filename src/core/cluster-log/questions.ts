@@ -34,6 +34,9 @@ export interface ClusterLogAnswer {
   readonly first?: Layout;
 }
 
+/** A question or its answer may be lost while a link comes up. So nobody waits longer, however long peers may be silent. */
+const ANSWER_MS_MAX = 30_000;
+
 /** Sends a question. `onAnswer` is called once, with undefined if no intact answer came in time. */
 export function ask(
   rpc: Pick<Rpc, "call">,
@@ -42,7 +45,7 @@ export function ask(
   timeoutMs: number,
   onAnswer: (answer: ClusterLogAnswer | undefined) => void,
 ): void {
-  rpc.call(to, { kind: "log-ask", body: encode(question) }, timeoutMs, (reply) =>
+  rpc.call(to, { kind: "log-ask", body: encode(question) }, Math.min(timeoutMs, ANSWER_MS_MAX), (reply) =>
     onAnswer(reply?.kind === "log-answer" ? decodeAnswer(reply.body) : undefined),
   );
 }
