@@ -1,0 +1,85 @@
+/** Transfers go on through a rolling upgrade from 0.3.0, and what only 0.4.0 stores outlasts a move and a restore. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { test } from "node:test";
+import { MurmurClient } from "../../../src/client/client.js";
+import type * as clusterFile from "../../../src/server/cluster-file/cluster-file.js";
+import { SeededRandom } from "../../../src/util/seeded-random.js";
+import { murmur, temporaryFolder } from "../../cli/harness.js";
+import { eventually } from "../../eventually.js";
+import { COMMAND_MS_MAX, PATIENCE_MS } from "../../patience.js";
+import { SEED } from "../../seed.js";
+import { createCluster } from "../../unstarted-cluster.js";
+import { BankLoad } from "../torture/bank-load.js";
+import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+
+const release = RELEASES.find(({ hasTransactions }) => hasTransactions) as Release;
+const skip = reasonToSkip(release) ?? false;
+
+test("transfers, a busy key and an index on an array pass an upgrade, a move and a restore", {
+  skip,
+}, async (context) => {
+  const { cluster, nodes } = await createCluster({
+    buckets: { accounts: { writes: "agreed" }, products: { writes: "agreed" } },
+    limits: { clockSkewMsMax: 500, requestDeadlineMs: 20_000, backupHoldMsMax: 60_000 },
+    partitions: 4,
+    deadlineMs: 120_000,
+  });
+  const violations: string[] = [];
+  const bank = new BankLoad("accounts", violations, { timeoutMs: PATIENCE_MS });
+  context.after(() => bank.end().finally(() => cluster.stop()));
+  const run = (...words: string[]) =>
+    eventually(
+      () => murmur([...words, "--config", cluster.file]),
+      ({ code }) => code === 0,
+    );
+  const someTransfers = async () => {
+    const { transfers, sums } = bank.tally;
+    await eventually(() => violations.length > 0 || (bank.tally.transfers > transfers + 10 && bank.tally.sums > sums));
+    assert.deepEqual(violations, []);
+  };
+  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
+  const old = { processFile: fileOf(release, "node-process.js"), config: loadClusterFile(cluster.file) };
+  for (const node of nodes) node.launch = old;
+  await cluster.start();
+  bank.begin(cluster.urls, (label) => new SeededRandom(SEED).fork(label), 4);
+  for (const node of nodes) {
+    await someTransfers();
+    await cluster.drain(node.id);
+    node.launch = undefined;
+    await cluster.start(node.id);
+  }
+  await someTransfers();
+  await bank.end();
+
+  await run("index", "create", "products", "byTag", "tags[]");
+  const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: PATIENCE_MS });
+  context.after(() => db.close());
+  const products = db.bucket("products");
+  await products.put("brief", { tags: ["red"] }, { ttl: 50 });
+  for (let round = 0; round < 10; round++) {
+    await Promise.all(Array.from({ length: 30 }, () => products.put("busy", { tags: ["old"] }, { ttl: "1h" })));
+  }
+  const { expiresAt, replicas } = await products.get("busy");
+  await cluster.add();
+  const backups = join(temporaryFolder(), "backups");
+  await run("backup", backups);
+  await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
+  await run("restore", backups, "--replace");
+  const owner = nodes.find(({ id }) => id === replicas[0]?.node);
+  assert.ok(owner !== undefined);
+  owner.launch = old;
+  await assert.rejects(cluster.start(owner.id), /has format 6/);
+  owner.launch = undefined;
+  await cluster.start();
+  await bank.audit(cluster.urls, COMMAND_MS_MAX);
+  assert.deepEqual(violations, []);
+
+  await products.update("busy", () => ({ tags: ["red", "round"] }), { ttl: "keep" });
+  const { items } = await products.index("byTag").find({});
+  assert.ok(expiresAt !== undefined);
+  assert.deepEqual(
+    items.map((item) => [item.key, item.expiresAt]),
+    [["busy", expiresAt]],
+  );
+});
