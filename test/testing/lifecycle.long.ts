@@ -72,6 +72,7 @@ test("a test that does not stop its cluster still ends, and leaves nothing, not 
 });
 
 test("a test that is killed leaves nothing, and its nodes do not inherit its flags", async () => {
+  delete process.env.MURMUR_TEST_NODE_FLAGS;
   const { child, ended, left } = await careless(["--no-warnings", "--inspect=0"], ["--wait"]);
   assert.ok(left.pids.every(isAlive));
   if (existsSync("/proc/self/cmdline")) {
