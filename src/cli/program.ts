@@ -22,7 +22,15 @@ import { addLayoutCommands } from "./layout/declare.js";
 import { addLockCommand } from "./lock/declare.js";
 import { addMaintenanceCommands } from "./maintenance/declare.js";
 import { addMonitoringCommands } from "./monitoring/declare.js";
-import { examples, type OnExit, withCaOption, withDashedKey, withDashRemedy, withTokenOption } from "./options.js";
+import {
+  declare,
+  examples,
+  type OnExit,
+  withCaOption,
+  withDashedKey,
+  withDashRemedy,
+  withTokenOption,
+} from "./options.js";
 import { visible } from "./output/one-line.js";
 import { print, printJson, say, sayFailure } from "./output/terminal.js";
 import { addLessonCommand } from "./playground/declare.js";
@@ -33,29 +41,30 @@ import { addStoreCommands } from "./stores/declare.js";
 import { addTokenCommands } from "./token/declare.js";
 import { addTransactCommand } from "./transact/declare.js";
 
-/** The families of commands, in the order of `murmur --help`. */
-const FAMILIES = [
-  addRunCommands,
-  addSetupCommands,
-  addKeyCommands,
-  addIndexCommands,
-  addChangesCommand,
-  addTransactCommand,
-  addLockCommand,
-  addMonitoringCommands,
-  addMaintenanceCommands,
-  addLayoutCommands,
-  addLogCommands,
-  addBucketCommands,
-  addStoreCommands,
-  addExportCommand,
-  addImportCommand,
-  addBenchCommand,
-  addSimulateCommand,
-  addLessonCommand,
-  addConfigCommands,
-  addTokenCommands,
-];
+/** The families of commands under their headings, in the order of `murmur --help`. The three main uses come first. */
+const FAMILIES = {
+  "Run nodes from a cluster.yaml:": [addRunCommands, addSetupCommands, addConfigCommands],
+  "Read and write, with the consistency level chosen per query:": [addKeyCommands],
+  "Benchmark tail latency, with and without hedged reads:": [addBenchCommand],
+  "Buckets, indexes, feeds, transactions and locks:": [
+    addBucketCommands,
+    addIndexCommands,
+    addChangesCommand,
+    addTransactCommand,
+    addLockCommand,
+  ],
+  "Monitor the cluster:": [addMonitoringCommands],
+  "Maintain and change the cluster:": [addMaintenanceCommands, addLayoutCommands, addLogCommands, addTokenCommands],
+  "Back up and move data:": [addStoreCommands, addExportCommand, addImportCommand],
+  "Learn more:": [addLessonCommand, addSimulateCommand],
+};
+
+const MAIN_USES = examples(
+  "murmur up                               # run the nodes of cluster.yaml",
+  'murmur put users ada \'{"name":"Ada"}\' --consistency ALL',
+  "murmur get users ada --consistency ONE  # choose the level per query",
+  "murmur bench --compare                  # tail latency with hedged reads",
+);
 
 /** The exit code of the command that has run, and how its failure is printed. */
 interface Outcome {
@@ -95,7 +104,9 @@ export function buildProgram(outcome: Outcome): Command {
     outcome.exitCode = exitCode;
   };
   const program = new Command("murmur")
-    .description("A leaderless, always-writable, replicated datastore.")
+    .description(
+      "A leaderless, replicated datastore. At the consistency level ANY, it takes writes while a single node is up.",
+    )
     .option("--version", "print the version")
     .exitOverride()
     .configureHelp({ subcommandTerm: termOf })
@@ -105,10 +116,7 @@ export function buildProgram(outcome: Outcome): Command {
       outputError: (message, write) => write(visible(withDashRemedy(message))),
     })
     .showHelpAfterError("(murmur --help shows the commands)")
-    .addHelpText(
-      "before",
-      examples("murmur up", 'murmur put users ada \'{"name":"Ada"}\'', "murmur get users ada --trace"),
-    )
+    .addHelpText("before", MAIN_USES)
     .addHelpText("after", EXIT_CODES);
   program.hook("preAction", async (_program, command) => {
     const { json, ca, tokenFile } = command.opts();
@@ -121,7 +129,12 @@ export function buildProgram(outcome: Outcome): Command {
     print(version);
     throw new CommanderError(EXIT.ok, "commander.version", version);
   });
-  for (const addFamily of FAMILIES) addFamily(program, onExit);
+  for (const [heading, families] of Object.entries(FAMILIES)) {
+    program.commandsGroup(heading);
+    for (const addFamily of families) addFamily(program, onExit);
+  }
+  declare(program, "version", "print the version", ["murmur version"]).action(() => print(ownVersion()));
+  program.helpCommand("help [command]", "show the examples and options of a command");
   withTokenOption(program);
   withCaOption(program);
   return program;

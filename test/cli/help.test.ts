@@ -3,10 +3,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "commander";
 import { buildProgram } from "../../src/cli/program.js";
+import { murmur } from "./harness.js";
 
-/** The command and all its subcommands, each with its full name as a list of words. */
+/** The command and all its listed subcommands, each with its full name as a list of words. */
 function allOf(command: Command, words: readonly string[]): [Command, readonly string[]][] {
-  const subcommands = command.commands.flatMap((each) => allOf(each, [...words, each.name()]));
+  const subcommands = command.commands
+    .filter((each) => each.description() !== "")
+    .flatMap((each) => allOf(each, [...words, each.name()]));
   return [[command, words], ...subcommands];
 }
 
@@ -54,4 +57,23 @@ test("an error in a command line points to the help of that command", () => {
     assert.throws(() => program.parse(words, { from: "user" }));
     assert.equal(errors.trimEnd().split("\n").at(-1), hint);
   }
+});
+
+test("each command is listed under a heading, and the three main uses come first", async () => {
+  const { stdout } = await murmur(["--help"]);
+  const headings = stdout.match(/^\S.*:$/gm)?.slice(2) ?? [];
+  assert.match(headings.join("\n"), /^Run nodes.*\n.*level chosen per query.*\n.*hedged reads/);
+  assert.ok(!headings.includes("Commands:"));
+});
+
+test("start and stop name the commands that do it, and version prints the version", async () => {
+  for (const [words, way] of [
+    [["start", "n1", "--detach"], /^murmur up /m],
+    [["stop"], /^murmur drain n1 /m],
+  ] as const) {
+    const { code, stderr } = await murmur(words);
+    assert.equal(code, 2);
+    assert.match(stderr, way);
+  }
+  assert.deepEqual(await murmur(["version"]), await murmur(["--version"]));
 });

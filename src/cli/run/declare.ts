@@ -2,7 +2,9 @@
  * Declares the commands that run nodes: `murmur up` and `murmur node`.
  */
 import type { Command } from "commander";
+import { usage } from "../exit.js";
 import { CONFIG, DATA, declare, JSON_OUT, type OnExit } from "../options.js";
+import { asTyped } from "../output/terminal.js";
 
 export function addRunCommands(program: Command, onExit: OnExit): void {
   declare(program, "up", "start all nodes of the cluster on this machine, one process each", [
@@ -25,4 +27,26 @@ export function addRunCommands(program: Command, onExit: OnExit): void {
     )
     .addOption(JSON_OUT())
     .action(async (id, options) => (await import("./node.js")).node(id, options));
+  addSignpost(program, "start", [
+    "murmur up         # starts all nodes of the cluster file on this machine",
+    "murmur node n1    # starts one of them",
+  ]);
+  addSignpost(program, "stop", [
+    "Ctrl-C            # stops what murmur up or murmur node runs, in its terminal",
+    "murmur drain n1   # stops one node in order, from anywhere",
+  ]);
+}
+
+/** Answers a word that other programs have as a command, and that could mean several of ours. */
+function addSignpost(program: Command, name: string, ways: readonly string[]): void {
+  const advice = `there is no command "${name}"; use one of these:\n${ways.join("\n")}`;
+  program
+    .command(name, { hidden: true })
+    .helpOption(false)
+    .configureHelp({ formatHelp: () => `${asTyped(advice)}\n` })
+    .allowUnknownOption()
+    .allowExcessArguments()
+    .action(() => {
+      throw usage(asTyped(advice));
+    });
 }

@@ -56,7 +56,7 @@ import { transactionOperation } from "./transaction.js";
 export function openApi(version: string, limits: Limits): Json {
   return {
     openapi: "3.1.0",
-    info: { title: "MurmurDB", version, description: "A leaderless, always-writable, replicated key-value store." },
+    info: { title: "MurmurDB", version, description: "A leaderless, replicated key-value store." },
     paths: {
       ...keyPaths(limits),
       ...manyPaths(limits),
