@@ -5,6 +5,7 @@
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { withBlock } from "../bench/shared/page-blocks.js";
 import { HOUR_MS, KIB, LIMITS, MIB, MINUTE_MS, SECOND_MS, YEAR_MS } from "../src/core/config/limits.js";
 import { METRIC_GROUPS } from "../src/server/system/metrics.js";
 import { clientReference } from "./client-reference.js";
@@ -24,9 +25,7 @@ export const TABLES: Readonly<Record<string, Readonly<Record<string, () => strin
 export function renewed(page: string, text: string): string {
   let result = text;
   for (const [name, table] of Object.entries(TABLES[page] ?? {})) {
-    const place = new RegExp(`(<!-- ${name} -->\n).*?(?=<!-- end -->)`, "s");
-    if (!place.test(result)) throw new Error(`${page}: no place <!-- ${name} --> … <!-- end -->`);
-    result = result.replace(place, (_, head) => `${head}${table()}`);
+    result = withBlock(page, result, name, table());
   }
   return result;
 }

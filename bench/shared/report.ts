@@ -3,8 +3,9 @@
  * The first three name the machine and the date, because the figures mean nothing without them.
  */
 
+import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
-import { availableParallelism, loadavg } from "node:os";
+import { availableParallelism, cpus, loadavg, type as systemName, totalmem } from "node:os";
 import { join } from "node:path";
 import { type CurvePanel, curveChart } from "../../src/cli/bench/svg.js";
 import type { SizeOptions } from "../size/options.js";
@@ -76,6 +77,9 @@ export interface Circumstances {
   readonly date: string;
   readonly node: string;
   readonly cores: number;
+  readonly machine: string;
+  /** The last commit that has changed the product. */
+  readonly build: string;
   /** The load average of the minute before the bench: what else the machine was doing. */
   readonly loadAverage: number;
   readonly quick: boolean;
@@ -83,7 +87,27 @@ export interface Circumstances {
 
 export function circumstances({ quick }: BenchOptions): Circumstances {
   const loadAverage = Math.round((loadavg()[0] ?? 0) * 100) / 100;
-  return { date: new Date().toISOString(), node: process.version, cores: availableParallelism(), loadAverage, quick };
+  const machine = `${cpus()[0]?.model.trim()}, ${Math.round(totalmem() / 2 ** 30)} GiB of memory, ${systemName()}`;
+  const date = new Date().toISOString();
+  return {
+    date,
+    node: process.version,
+    cores: availableParallelism(),
+    machine,
+    build: presentBuild(),
+    loadAverage,
+    quick,
+  };
+}
+
+/** The product has changes that are not committed, or there is no git. */
+export const UNKNOWN_BUILD = "unknown";
+
+function presentBuild(): string {
+  const options = { cwd: new URL("../../../", import.meta.url), encoding: "utf8" } as const;
+  const git = (...words: string[]) =>
+    spawnSync("git", [...words, "--", "src", "package-lock.json"], options).stdout?.trim();
+  return (git("status", "--porcelain") === "" && git("log", "-1", "--format=%h")) || UNKNOWN_BUILD;
 }
 
 /** The result as text: the tables with their titles, and the notes. */
@@ -185,7 +209,7 @@ function cellText(cell: Cell, { digits }: Omit<Column, "name">, between = "-"): 
   return `${median} (${least} ${between} ${most})`;
 }
 
-function numberText(value: number, digits?: number): string {
+export function numberText(value: number, digits?: number): string {
   if (!Number.isFinite(value)) return "-";
   const size = Math.abs(value);
   const fractionDigits = digits ?? (size >= 100 || Number.isInteger(value) ? 0 : size >= 10 ? 1 : 2);

@@ -1,0 +1,175 @@
+/** The tables of docs/speed.md and of the README, made from the results. A cell has one figure. */
+import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
+import { THIS_BUILD } from "../release/builds.js";
+import { type Cell, numberText, type Row } from "../shared/report.js";
+import type { Spread } from "../shared/spread.js";
+import { type Results, type Saved, Unfit } from "./results.js";
+
+const OURS = "MurmurDB";
+const CASSANDRA = "Cassandra";
+/** The words for the rows of the comparisons, by the beginning of their names. */
+const LOADS: Readonly<Record<string, string>> = {
+  "read-one": "reads at ONE",
+  "read-quorum": "reads at QUORUM",
+  "write-one": "writes at ONE",
+  "write-quorum": "writes at QUORUM",
+  "ycsb-a": "YCSB A",
+  "ycsb-b": "YCSB B",
+  "warm-read": "reads",
+  "warm-write": "writes",
+  "cold-read": "reads, after the page cache was emptied",
+  "cold-write": "writes, after the page cache was emptied",
+  "cas-new": "compare-and-set of new keys",
+  "put-sustained": "puts of one key, sustained",
+  "create-10": "transactions that create ten keys",
+  "shared-2": "transfers among 2 of 20 keys",
+  "shared-10": "transfers among 10 of 20 keys",
+};
+const PERCENTILES = ["p50 ms", "p99 ms", "p99.9 ms"];
+/** The bench `tail` has these rows for each fault, in this order. */
+const SIDES = ["without hedging", "with hedging", "the floor of this machine"];
+/** Of each of these, less is better. */
+const FOOTPRINT = {
+  "written, new": "write amplification of a new value",
+  "files MB": "files of a node, MB",
+  "memory MiB": "memory of a node, MiB",
+};
+
+/** By page: the texts that stand between `<!-- NAME -->` and `<!-- end -->`, by name. */
+export function blocksOf(results: Results): Record<string, Record<string, string>> {
+  const { tail, peers, size, agreed, transactions, redis, soak } = results;
+  return {
+    "README.md": { tail: headlineTail(tail), size: headlineSize(size) },
+    "docs/speed.md": {
+      machine: machineText(tail),
+      tail: tailTable(tail) + methodOf(tail),
+      peers: comparison(CASSANDRA, ratesOf(peers, CASSANDRA)) + methodOf(peers),
+      stall: stallTable(peers),
+      size: `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${sideBySide(footprintOf(size))}${methodOf(size)}`,
+      agreed:
+        comparison("etcd", [...ratesOf(agreed, "etcd"), ...ratesOf(transactions, "etcd")]) +
+        methodOf(agreed, transactions),
+      redis: comparison("Redis", redisRates(redis)) + methodOf(redis),
+      soak: soakTable(soak) + methodOf(soak),
+    },
+  };
+}
+
+/** One load at MurmurDB and at a peer. */
+interface Rates {
+  readonly load: string;
+  readonly ours: Cell;
+  readonly theirs: Cell;
+  readonly ratio: Spread;
+}
+
+export function ratesOf(result: Saved, peer: string): Rates[] {
+  return result.rows.map(({ row, "calls/s": ours, [`of ${peer}`]: ratio }) => {
+    if (typeof ratio !== "object") throw new Unfit(`${result.name}: ${row} has no ratio to ${peer}`);
+    const [, kind = "", inFlight] = /^([\w-]+)(?:\/(\d+))?/.exec(String(row)) ?? [];
+    const load = `${LOADS[kind] ?? kind}${inFlight === undefined ? "" : `, ${inFlight} in flight`}`;
+    return { load, ours, theirs: rowOf(result, { row, store: peer })["calls/s"], ratio };
+  });
+}
+
+function redisRates(result: Saved): Rates[] {
+  const ours = result.rows.filter(({ server }) => server === OURS);
+  return ours.map(({ command, pipeline, ...row }) => ({
+    load: pipeline === "1" ? String(command) : `${command}, in pipelines of ${pipeline}`,
+    ours: row["commands/s"],
+    theirs: rowOf(result, { command, pipeline, server: "Redis" })["commands/s"],
+    ratio: row["of Redis"] as Spread,
+  }));
+}
+
+export function comparison(peer: string, rates: readonly Rates[]): string {
+  const rows = rates.map(({ load, ours, theirs, ratio }) => {
+    return [load, ours, theirs, ratio.median, ratio.least, ratio.most, leaderOf(ratio, peer)];
+  });
+  return tableOf(["per second", OURS, peer, "ratio", "least", "most", "ahead"], rows);
+}
+
+/** A store is ahead only if it is so in every round. */
+function leaderOf({ least, most }: Spread, peer: string): string {
+  if (least > 1) return OURS;
+  return most < 1 ? peer : "within the noise";
+}
+
+function footprintOf(size: Saved): Cell[][] {
+  const rows = [THIS_BUILD.name, CASSANDRA].map((store) => rowOf(size, { keys: "1000000", store }));
+  return Object.entries(FOOTPRINT).map(([column, words]) => {
+    const [ours, theirs] = rows.map((row) => row[column]);
+    return [words, ours, theirs, Number(ours) < Number(theirs) ? OURS : CASSANDRA];
+  });
+}
+
+function sideBySide(rows: readonly Cell[][]): string {
+  return tableOf(["", OURS, CASSANDRA, "ahead"], rows);
+}
+
+function headlineSize(size: Saved): string {
+  const rates = ratesOf(size, CASSANDRA).map(({ load, ours, theirs, ratio }) => {
+    return [load.replace(/^\w+/, "$& per second"), ours, theirs, leaderOf(ratio, CASSANDRA)];
+  });
+  return sideBySide([...rates, ...footprintOf(size)]);
+}
+
+function tailCells(row: Row, index: number): Cell[] {
+  return [SIDES[index % SIDES.length], ...PERCENTILES.map((name) => row[name]), row["extra reads %"]];
+}
+
+function tailTable({ rows }: Saved): string {
+  const cells = rows.map((row, index) => [index % SIDES.length === 0 ? row.fault : "", ...tailCells(row, index)]);
+  return tableOf(["fault", "reads", ...PERCENTILES, "additional reads, %"], cells);
+}
+
+function headlineTail({ rows, measured }: Saved): string {
+  const cells = rows.filter(({ fault }) => fault === FAULT_TEXTS.stall).map(tailCells);
+  return tableOf([`[on ${measured.cores} cores](docs/speed.md)`, ...PERCENTILES, "additional reads, %"], cells);
+}
+
+function stallTable(peers: Saved): string {
+  const rows = [THIS_BUILD.name, CASSANDRA, `${CASSANDRA}, tuned`].map((store) => {
+    const row = rowOf(peers, { row: "stall", store });
+    return [store.replace(THIS_BUILD.name, OURS), ...PERCENTILES.map((name) => row[name])];
+  });
+  return tableOf(["", ...PERCENTILES], rows);
+}
+
+function soakTable({ columns, rows }: Saved): string {
+  const heads = columns.map(({ name }) => name);
+  const cells = rows.map((row) => heads.map((name) => row[name]));
+  return tableOf(heads, cells);
+}
+
+function machineText({ measured: { build, date, node, cores, machine } }: Saved): string {
+  const where = `One machine with ${cores} cores (${machine}) ran all nodes and clients together.`;
+  return `All figures are of commit \`${build}\`, measured on ${date.slice(0, 10)} with Node.js ${node.slice(1)}. ${where}\n`;
+}
+
+/** The notes say how a bench has measured, and what makes a figure doubtful. Those on the last release are left out. */
+function methodOf(...results: Saved[]): string {
+  const commands = results.map(({ command }) => command).join("\n");
+  const all = results.flatMap(({ notes }) => notes).filter((note) => !/\b0\.\d+\.\d+: /.test(note));
+  const notes = all.map((note) => `- ${note.replace(/\b0\.\d+\.\d+ [^;]*; /, "").replaceAll(THIS_BUILD.name, OURS)}\n`);
+  return `\n<details><summary>Command and method</summary>\n\n\`\`\`sh\n${commands}\n\`\`\`\n\n${[...new Set(notes)].join("")}\n</details>\n\n`;
+}
+
+/** The first row, in any table of the result, that has these cells. */
+function rowOf({ name, rows, more = [] }: Saved, labels: Row): Row {
+  const all = [...rows, ...more.flatMap((table) => table.rows)];
+  const found = all.find((row) => Object.entries(labels).every(([column, cell]) => row[column] === cell));
+  if (found === undefined) throw new Unfit(`${name}: there is no row for ${Object.values(labels).join(", ")}`);
+  return found;
+}
+
+function tableOf(heads: readonly string[], rows: readonly Cell[][]): string {
+  const alignments = heads.map((_, index) => (typeof rows[0]?.[index] === "string" ? "---" : "--:"));
+  return [heads, alignments, ...rows].map((cells) => `| ${cells.map(figureOf).join(" | ")} |\n`).join("");
+}
+
+/** JSON has `null` for a number that could not be measured. */
+function figureOf(cell: Cell | null): string {
+  const figure = typeof cell === "object" ? cell?.median : cell;
+  return typeof figure === "number" ? numberText(figure) : (figure ?? "");
+}
