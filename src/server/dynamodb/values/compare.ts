@@ -1,0 +1,31 @@
+/**
+ * Equality and order of checked values.
+ */
+import { compareNumbers } from "./number.js";
+import { type AttributeValue, type Item, membersOf, own, typeOf } from "./value.js";
+
+/** Orders strings by their UTF-8 bytes. Returns undefined unless both are strings, both numbers or both binaries. */
+export function compareValues(a: AttributeValue, b: AttributeValue): number | undefined {
+  if (a.S !== undefined && b.S !== undefined) return Buffer.compare(Buffer.from(a.S), Buffer.from(b.S));
+  if (a.N !== undefined && b.N !== undefined) return compareNumbers(a.N, b.N);
+  if (a.B !== undefined && b.B !== undefined)
+    return Buffer.compare(Buffer.from(a.B, "base64"), Buffer.from(b.B, "base64"));
+  return undefined;
+}
+
+export function areEqual(a: AttributeValue, b: AttributeValue | undefined): boolean {
+  const type = typeOf(a);
+  if (b?.[type] === undefined) return false;
+  if (a[type] === b[type]) return true;
+  if (a.M !== undefined) return areEqualItems(a.M, b.M as Item);
+  if (a.L !== undefined) return a.L.length === b.L?.length && a.L.every((each, index) => areEqual(each, b.L?.[index]));
+  const members = membersOf(a);
+  if (members === undefined || members.length !== membersOf(b)?.length) return false;
+  const others = new Set(membersOf(b));
+  return members.every((each) => others.has(each));
+}
+
+function areEqualItems(a: Item, b: Item): boolean {
+  const entries = Object.entries(a);
+  return entries.every(([name, value]) => areEqual(value, own(b, name))) && entries.length === Object.keys(b).length;
+}
