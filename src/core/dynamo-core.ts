@@ -17,6 +17,7 @@ import type { Schedule } from "./repair/collection/schedule.js";
 import type { StoreRebuild } from "./repair/store-rebuild.js";
 import type { Acceptor } from "./replica/acceptor.js";
 import type { DerivedWrites } from "./replica/derived.js";
+import type { KeyDirectory } from "./replica/directory.js";
 import type { EntryAges } from "./replica/entry-age.js";
 import type { Incarnation } from "./replica/incarnation.js";
 import type { Replica } from "./replica/replica.js";
@@ -47,7 +48,12 @@ export interface DynamoCore extends NodeBasics {
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly hasAgreedBuckets: () => boolean;
   readonly incarnation: Incarnation;
-  readonly local: { readonly replica: Replica; readonly acceptor: Acceptor; readonly entryAges: EntryAges };
+  readonly local: {
+    readonly replica: Replica;
+    readonly acceptor: Acceptor;
+    readonly entryAges: EntryAges;
+    readonly directory: KeyDirectory;
+  };
   readonly network: { readonly rpc: Rpc; readonly peers: Peers };
   readonly background: {
     readonly antiEntropy: AntiEntropy;

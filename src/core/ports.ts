@@ -96,6 +96,7 @@ export const ABILITIES = [
   "tokens", // the message `sync-tokens`
   "transactions", // the field `step` of `propose`, and agreed states with a slot, a bar or names of calls
   "turns", // core/rpc/turn-messages.ts
+  "typed-indexes", // indexes with typed fields (core/config/index-definition.ts)
   "unsettled-cells", // the field `unsettled` of a range's reply
 ] as const;
 export type Ability = (typeof ABILITIES)[number];

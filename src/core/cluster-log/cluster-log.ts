@@ -6,8 +6,7 @@
  */
 
 import { jitter } from "../../util/seeded-random.js";
-import { declarationsOf, hasArrayIndex } from "../config/bucket-features.js";
-import { isOnArray } from "../config/index-definition.js";
+import { declarationsOf, INDEX_KINDS, indexKindsIn } from "../config/bucket-features.js";
 import type { Limits } from "../config/limits.js";
 import type { Ability, Cancel, NodeId, World } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
@@ -161,16 +160,17 @@ export class ClusterLog {
     );
   }
 
-  /** The same for the first index on an array. One that all files declare needs no check: earlier releases refuse the file. */
-  private arrayRefusal(changes: readonly FeatureChange[]): string | undefined {
+  /** The same for the first index of a kind. One that all files declare needs no check: earlier releases refuse the file. */
+  private indexKindRefusal(changes: readonly FeatureChange[]): string | undefined {
     const topology = this.state?.topology;
-    if (topology === undefined || hasArrayIndex(topology.features)) return undefined;
-    if (!changes.some((change) => change.kind === "create-index" && isOnArray(change))) return undefined;
-    return this.refusalWithout(
-      ["array-indexes"],
-      topology,
-      "an index on an array needs release 0.4.0 or later on all nodes",
-    );
+    if (topology === undefined) return undefined;
+    const present = indexKindsIn(topology.features);
+    const created = changes.filter((change) => change.kind === "create-index");
+    return INDEX_KINDS.filter((kind) => !present.includes(kind) && created.some(kind.includes))
+      .map(({ ability, name }) =>
+        this.refusalWithout([ability], topology, `${name} needs release 0.4.0 or later on all nodes`),
+      )
+      .find(Boolean);
   }
 
   private refusalWithout(abilities: readonly Ability[], topology: Topology, needed: string): string | undefined {
@@ -301,7 +301,8 @@ export class ClusterLog {
 
   propose(command: Command, after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
     if (command.kind === "cancel" && command.aboveUs === undefined) return this.cancel(after, by, done);
-    const refusal = command.kind === "alter" ? (this.arrayRefusal(command.changes) ?? this.alterRefusal) : undefined;
+    const refusal =
+      command.kind === "alter" ? (this.indexKindRefusal(command.changes) ?? this.alterRefusal) : undefined;
     if (refusal !== undefined) return done({ kind: "refused", message: refusal });
     const decision: Decision = { ...command, ...this.attribution(by), after, id: this.parts.world.random.u32() };
     const attempt = () => {

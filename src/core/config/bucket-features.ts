@@ -3,7 +3,7 @@
  * the cluster log decides which there are (cluster-log/alter.ts). A cluster file only declares which it wants.
  */
 import type { BucketConfig } from "./cluster.js";
-import { isOnArray } from "./index-definition.js";
+import { isOnArray, isTyped } from "./index-definition.js";
 
 interface Feature {
   /** The number under which nodes store the feature's entries. No other feed or index of the cluster ever gets it. */
@@ -33,8 +33,14 @@ export type Features = ReadonlyMap<string, BucketFeatures>;
 
 export const NO_FEATURES: Features = new Map();
 
-export function hasArrayIndex(features: Features = NO_FEATURES): boolean {
-  return [...features.values()].some(({ indexes }) => indexes.some(isOnArray));
+/** The kinds of indexes for which a node without the ability would keep no entries. */
+export const INDEX_KINDS = [
+  { ability: "array-indexes", includes: isOnArray, name: "an index on an array" },
+  { ability: "typed-indexes", includes: isTyped, name: "an index of a table" },
+] as const;
+
+export function indexKindsIn(features: Features = NO_FEATURES): (typeof INDEX_KINDS)[number][] {
+  return INDEX_KINDS.filter(({ includes }) => [...features.values()].some(({ indexes }) => indexes.some(includes)));
 }
 
 /** What one cluster file says about feeds and indexes, by bucket. A bucket of which it says nothing has no entry. */

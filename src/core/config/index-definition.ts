@@ -3,6 +3,8 @@
  *
  * Users write a field as a path into a JSON value, such as `customer.id`. A minus before it orders the field downwards.
  * `tags[]` is each element of an array, and `items[].sku` a field of each element. Fields are stored and sent in this written form.
+ *
+ * A *typed* field is a JSON array of a type and a path. It has a comma, so users cannot write one: only tables have them.
  */
 import { utf8 } from "../../util/bytes.js";
 import type { BucketConfig } from "./cluster.js";
@@ -19,7 +21,13 @@ export const INDEX_NAME = /^[A-Za-z][A-Za-z0-9_-]{0,63}$/;
 const DESCENDING = "-";
 const EACH = "[]";
 
+/** What the text in a typed field stands for: see core/indexes/ordered-text.ts. */
+export type FieldType = "text" | "decimal" | "base64";
+const TYPED_FIELD = /^\["(text|decimal|base64)",/;
+
 export interface IndexField {
+  /** Tuples and queries have the value of a typed field as its `orderedText`. */
+  readonly type?: FieldType;
   /** The names of the properties that lead from a JSON value to the field, or to its array. */
   readonly path: readonly string[];
   /** The names that lead on from each element of the array. It is undefined if the field is in no array. */
@@ -31,7 +39,17 @@ type BucketType = Pick<BucketConfig, "type" | "cells">;
 
 /** Parses the fields of an index, which `indexFault` has checked. */
 export function parseFields(fields: readonly string[]): readonly IndexField[] {
-  return fields.map(parseField);
+  return fields.map((field) => (TYPED_FIELD.test(field) ? parseTypedField(field) : parseField(field)));
+}
+
+/** The written form of a typed field. The names in its path may have any characters. */
+export function typedField(type: FieldType, path: readonly string[]): string {
+  return JSON.stringify([type, ...path]);
+}
+
+function parseTypedField(field: string): IndexField {
+  const [type, ...path] = JSON.parse(field) as [FieldType, ...string[]];
+  return { type, path, inElement: undefined, isDescending: false };
 }
 
 function parseField(field: string): IndexField {
@@ -47,7 +65,11 @@ export function fieldName({ path, inElement }: IndexField): string {
 
 /** Whether an index has an entry for each element of an array. Releases before 0.4.0 refuse to create such an index. */
 export function isOnArray({ fields }: { readonly fields: readonly string[] }): boolean {
-  return fields.some((field) => field.includes(EACH));
+  return fields.some((field) => field.includes(EACH) && !TYPED_FIELD.test(field));
+}
+
+export function isTyped({ fields }: { readonly fields: readonly string[] }): boolean {
+  return fields.some((field) => TYPED_FIELD.test(field));
 }
 
 /** What is wrong with the name of an index, or undefined if nothing is. */

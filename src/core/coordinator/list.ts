@@ -161,6 +161,8 @@ export interface ListRequest {
    * of them.
    */
   readonly prefix?: Uint8Array | undefined;
+  /** Lists a key once for each of its cells, whose sort keys the outcome has in `sorts`. */
+  readonly isOfCells?: boolean | undefined;
   readonly keysMax: number;
   readonly level: Level;
   readonly deadlineMs: number;
@@ -170,7 +172,13 @@ export interface ListRequest {
 
 export type ListOutcome =
   /** A page may have fewer keys than asked for, even none. Only a page without `next` is the last one. */
-  { readonly ok: true; readonly keys: readonly Uint8Array[]; readonly next: ListPosition | undefined } | Failed;
+  | {
+      readonly ok: true;
+      readonly keys: readonly Uint8Array[];
+      readonly sorts?: readonly Uint8Array[];
+      readonly next: ListPosition | undefined;
+    }
+  | Failed;
 
 /** Lists one page; `done` is called exactly once. */
 export function list(parts: CoordinatorParts, request: ListRequest, done: (outcome: ListOutcome) => void): void {
@@ -189,6 +197,7 @@ class ListPath {
   private readonly placement: number;
   private readonly time: RequestTime;
   private readonly keys: Uint8Array[] = [];
+  private readonly sorts: Uint8Array[] = [];
   /** The position before which everything is listed. It is undefined at the end of the bucket. */
   private cursor: Uint8Array | undefined;
   private hasAdvanced = false;
@@ -308,8 +317,8 @@ class ListPath {
       const outcome = outcomes.get(candidate);
       if (outcome?.ok === false) return this.goOn(this.mayReadFewer(outcome.failure) ? undefined : outcome.failure);
       const isAlive = outcome === undefined || hasValue(outcome.view);
-      if (isAlive) this.list(keyOfRow(candidate.row));
-      this.moveTo(isAlive ? positionBehindKey(candidate.row) : positionAfter(candidate.row));
+      if (isAlive) this.list(candidate.row);
+      this.moveTo(isAlive && !this.request.isOfCells ? positionBehindKey(candidate.row) : positionAfter(candidate.row));
     }
     this.moveTo(cursor);
     this.goOn(failure);
@@ -341,9 +350,12 @@ class ListPath {
   }
 
   /** Adds a key to the page. A key exists if one of its cells does, and is listed once. */
-  private list(key: Uint8Array): void {
+  private list(row: Uint8Array): void {
+    const { isOfCells } = this.request;
+    const key = keyOfRow(row);
     const last = this.keys.at(-1);
-    if (last === undefined || !equalBytes(last, key)) this.keys.push(key);
+    if (isOfCells) this.sorts.push(sortOfRow(row));
+    if (isOfCells || last === undefined || !equalBytes(last, key)) this.keys.push(key);
   }
 
   /** Moves the cursor, but only forward: after a listed key, its other cells are skipped. */
@@ -356,7 +368,7 @@ class ListPath {
   private answer(): void {
     const { cursor } = this;
     const next = cursor === undefined ? undefined : listPositionOf(cursor);
-    this.done({ ok: true, keys: this.keys, next });
+    this.done({ ok: true, keys: this.keys, next, ...(this.request.isOfCells && { sorts: this.sorts }) });
   }
 
   private positionsFrom(cursor: Uint8Array): Uint8Array[] {

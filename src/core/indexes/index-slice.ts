@@ -13,6 +13,7 @@ import { type Read, type Row, StorageDamage, type Write } from "../ports.js";
 import type { SyncParts } from "../repair/blocks.js";
 import { isPossibleRow } from "../repair/scrub.js";
 import { ALL_AGREEMENTS, rowOfAgreementKey } from "../replica/acceptor.js";
+import type { KeyDirectory } from "../replica/directory.js";
 import { bucketOfRow, positionAfter, rowBounds, SPACE, TOKEN_MAX, TOKEN_OFFSET } from "../replica/rows.js";
 import { readSlice } from "../replica/slice.js";
 import {
@@ -29,6 +30,7 @@ import { tuplesOf } from "./tuples.js";
 export interface SliceParts extends Pick<SyncParts, "storage" | "limits" | "ring" | "onDisorder"> {
   readonly hybridClock: { nowMs(): number };
   readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf">;
+  readonly directory: Pick<KeyDirectory, "isEmpty">;
   readonly onDamaged: (row: Uint8Array) => void;
 }
 
@@ -92,6 +94,8 @@ export class IndexSlice {
     const { storage, onDisorder } = this.parts;
     const { from, to, rowsMax, bytesMax } = this.scan;
     if (from[0] === SPACE.rows) {
+      // The index of a new bucket need not wait for a walk over the rows of all others.
+      if (this.parts.directory.isEmpty(this.index.bucket)) return undefined;
       const { rows, next, gapFrom } = readSlice(storage, from, to, this.scan);
       this.hasDamage = gapFrom !== undefined;
       for (const { key } of rows) {

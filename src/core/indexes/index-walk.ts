@@ -10,7 +10,7 @@
  */
 
 import { MalformedBytes, Reader, Writer } from "../../util/bytes.js";
-import { isOnArray } from "../config/index-definition.js";
+import { isOnArray, isTyped } from "../config/index-definition.js";
 import {
   blocked,
   busy,
@@ -93,7 +93,8 @@ const PAUSE_MS = 1000;
 /** What makes two indexes the same. The number alone does not, because a cluster log that is founded anew counts anew. */
 export function definitionOf({ number, bucket, fields }: KeptIndex): string {
   // Release 0.3.0 opens a store with an index on an array, and keeps no entries for it. It stores its progress without the
-  // last word, so the index is built again afterwards.
+  // last word, so the index is built again afterwards. The same holds for typed fields.
+  if (isTyped({ fields })) return JSON.stringify([number, bucket, fields, "typed"]);
   return JSON.stringify([number, bucket, fields, ...(isOnArray({ fields }) ? ["array"] : [])]);
 }
 

@@ -8,6 +8,8 @@
  *     a text               its UTF-8 with 2 added to each byte, and then the byte 0
  *     a longer text        the first 256 of those bytes, the byte 1, and 8 bytes of a hash of the whole text
  *
+ * The text of a typed field stays whole, however long it is.
+ *
  * The part of a descending field has all its bits inverted. No part is the beginning of another one. So terms order by
  * their first field first, and whatever is stored behind a term does not change that order.
  *
@@ -53,6 +55,7 @@ const HASH_BYTES = 8;
 const HASH_SEED = 0x7465726d;
 const INVERTED = 0xff;
 
+/** The longest term of an index without typed fields. */
 export const TERM_BYTES_MAX = INDEX_FIELDS_MAX * (1 + TEXT_BYTES_MAX + 1 + HASH_BYTES);
 
 /** Parses a stored value. Returns undefined unless its content type says JSON and it is JSON. */
@@ -68,7 +71,7 @@ export function jsonOfContent({ contentType, value }: Pick<Content, "contentType
 /** The term of a tuple (tuples.ts) in an index with these fields. */
 export function termOf(fields: readonly IndexField[], tuple: readonly FieldValue[]): Uint8Array {
   const term = new Writer(64);
-  for (const [at, value] of tuple.entries()) term.raw(directed(partOf(value), fields[at]?.isDescending === true));
+  for (const [at, value] of tuple.entries()) term.raw(directedPartOf(value, fields[at]));
   return term.finish();
 }
 
@@ -115,8 +118,8 @@ export function queryFault(fields: readonly IndexField[], query: IndexQuery): st
  */
 export function boundsOf(fields: readonly IndexField[], query: IndexQuery): TermBounds {
   const { equal = [] } = query;
-  const fixed = equal.map((value, at) => directed(partOf(value), fields[at]?.isDescending === true));
-  const range = rangeOf(query);
+  const fixed = equal.map((value, at) => directedPartOf(value, fields[at]));
+  const range = rangeOf(query, cutOf(fields[equal.length]));
   if (range === undefined) {
     // No tag is 0 or 0xff, in either direction.
     if (fixed.length === 0) return { from: Uint8Array.of(0), to: Uint8Array.of(INVERTED) };
@@ -150,16 +153,17 @@ interface Edge {
 }
 
 /** The edges above and below which the bounded field of a query lies. Returns undefined if the query bounds no field. */
-function rangeOf({ from, to, prefix }: IndexQuery): { lower: Edge[]; upper: Edge[] } | undefined {
+function rangeOf({ from, to, prefix }: IndexQuery, cut: number): { lower: Edge[]; upper: Edge[] } | undefined {
   const anyBound = from ?? to ?? prefix;
   if (anyBound === undefined) return undefined;
-  const common = typeof anyBound === "number" ? Uint8Array.of(TAGS.number) : startOfText(bytesOfText(prefix ?? ""));
+  const common =
+    typeof anyBound === "number" ? Uint8Array.of(TAGS.number) : startOfText(bytesOfText(prefix ?? ""), cut);
   const lower: Edge[] = [{ start: common, isBehind: false }];
   const upper: Edge[] = [{ start: common, isBehind: true }];
-  if (from !== undefined) lower.push({ start: withoutHash(partOf(from)), isBehind: false });
+  if (from !== undefined) lower.push({ start: withoutHash(partOf(from, cut), cut), isBehind: false });
   if (to !== undefined) {
-    const part = partOf(to);
-    const start = withoutHash(part);
+    const part = partOf(to, cut);
+    const start = withoutHash(part, cut);
     // Any text that begins like a long bound may lie below it.
     upper.push({ start, isBehind: start.length < part.length });
   }
@@ -177,9 +181,18 @@ function differenceOf(value: unknown, bound: FieldValue): number {
   return compareBytes(bytesOfText(value), bytesOfText(bound));
 }
 
+/** After how many bytes the texts of a field are cut. */
+function cutOf(field: IndexField | undefined): number {
+  return field?.type === undefined ? TEXT_BYTES_MAX : Number.POSITIVE_INFINITY;
+}
+
+function directedPartOf(value: FieldValue, field: IndexField | undefined): Uint8Array {
+  return directed(partOf(value, cutOf(field)), field?.isDescending === true);
+}
+
 /** The part of an ascending field. */
-function partOf(value: FieldValue): Uint8Array {
-  if (typeof value === "string") return partOfText(bytesOfText(value));
+function partOf(value: FieldValue, cut: number): Uint8Array {
+  if (typeof value === "string") return partOfText(bytesOfText(value), cut);
   if (typeof value === "number") return partOfNumber(value);
   return Uint8Array.of(TAGS[`${value}`]);
 }
@@ -196,23 +209,23 @@ function partOfNumber(value: number): Uint8Array {
   return part;
 }
 
-function partOfText(text: Uint8Array): Uint8Array {
-  const start = startOfText(text);
+function partOfText(text: Uint8Array, cut: number): Uint8Array {
+  const start = startOfText(text, cut);
   const part = new Writer(start.length + 1 + HASH_BYTES).raw(start);
-  if (text.length <= TEXT_BYTES_MAX) return part.u8(END_OF_TEXT).finish();
+  if (text.length <= cut) return part.u8(END_OF_TEXT).finish();
   return part.u8(END_OF_CUT_TEXT).raw(hash128(HASH_SEED, text).subarray(0, HASH_BYTES)).finish();
 }
 
 /** The bytes with which the parts of all texts begin that begin with this one. */
-function startOfText(text: Uint8Array): Uint8Array {
-  const length = Math.min(text.length, TEXT_BYTES_MAX);
+function startOfText(text: Uint8Array, cut: number): Uint8Array {
+  const length = Math.min(text.length, cut);
   const start = new Writer(1 + length).u8(TAGS.text);
   for (let at = 0; at < length; at++) start.u8((text[at] as number) + TEXT_SHIFT);
   return start.finish();
 }
 
-function withoutHash(part: Uint8Array): Uint8Array {
-  return part.subarray(0, 1 + TEXT_BYTES_MAX + 1);
+function withoutHash(part: Uint8Array, cut: number): Uint8Array {
+  return part.subarray(0, 1 + cut + 1);
 }
 
 /**

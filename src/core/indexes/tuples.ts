@@ -3,6 +3,7 @@
  * or one for each element if the index is on an array.
  */
 import { INDEX_ELEMENTS_MAX, type IndexField } from "../config/index-definition.js";
+import { orderedText } from "./ordered-text.js";
 import { type FieldValue, isFieldValue } from "./terms.js";
 
 export type Tuple = readonly FieldValue[];
@@ -29,8 +30,9 @@ export function tuplesOf(fields: readonly IndexField[], json: unknown): Tuple[] 
 
 function tupleOf(fields: readonly IndexField[], json: unknown, element: unknown): Tuple | NoTuple {
   const tuple: FieldValue[] = [];
-  for (const { path, inElement } of fields) {
-    const value = inElement === undefined ? valueAt(json, path) : valueAt(element, inElement);
+  for (const { path, inElement, type } of fields) {
+    let value = inElement === undefined ? valueAt(json, path) : valueAt(element, inElement);
+    if (type !== undefined) value = typeof value === "string" ? orderedText(type, value) : undefined;
     if (value === undefined) return "missing-field";
     if (!isFieldValue(value)) return "not-scalar";
     tuple.push(value);

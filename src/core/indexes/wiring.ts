@@ -27,6 +27,7 @@ export function openIndexes(core: DynamoCore): IndexParts {
     ring,
     hybridClock,
     indexEntries,
+    directory: local.directory,
     jobs: core.jobs,
     onDamaged: (row) => replica.onDamaged(row),
     onDisorder: () => background.storeRebuild.begin(),

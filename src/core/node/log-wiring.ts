@@ -5,7 +5,7 @@ import { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";
 import { nodesOf } from "../cluster-log/next-command.js";
 import type { StateRecord } from "../cluster-log/records.js";
-import { hasArrayIndex } from "../config/bucket-features.js";
+import { indexKindsIn } from "../config/bucket-features.js";
 import { isBarred } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
@@ -40,7 +40,7 @@ export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNod
     const { features } = state.topology;
     const required = [
       ...(features === undefined ? [] : parts.requiredAbilities.writesFor("feed")),
-      ...(hasArrayIndex(features) ? parts.requiredAbilities.writesFor("array-indexes") : []),
+      ...indexKindsIn(features).flatMap(({ ability }) => parts.requiredAbilities.writesFor(ability)),
     ];
     if (required.length > 0) world.storage.commit(required, () => {});
     options.onState(record);

@@ -17,8 +17,14 @@ export const FORMAT_WITH_REQUIREMENTS = 4;
 const FORMAT_WITH_TRANSACTIONS = 5;
 /** Release 0.3.0 ignores unknown notes too, and cannot read an agreed state that names pages of ids. */
 export const FORMAT_WITH_ID_PAGES = 6;
-/** "array-indexes" bars only peers. Release 0.3.0 does its store no lasting harm: see `definitionOf` in core/indexes. */
-const IN_FORMAT_4: readonly string[] = ["array-indexes", "clear", "feed", "indexes"] satisfies Ability[];
+/** The kinds of indexes bar only peers. Release 0.3.0 does their store no lasting harm: see `definitionOf` in core/indexes. */
+const IN_FORMAT_4: readonly string[] = [
+  "array-indexes",
+  "clear",
+  "feed",
+  "indexes",
+  "typed-indexes",
+] satisfies Ability[];
 
 /** The lowest format that bars the releases which must not open a store with this ability. */
 export function formatFor(ability: string): 4 | 5 | 6 {

@@ -96,7 +96,8 @@ export class Transactions {
   }
 
   private refusalOfKeys(keys: readonly LocatedKey[]): Failed | undefined {
-    if (keys.length > TRANSACTION_KEYS_MAX) {
+    // The protocols hold their clients to the limit, and may add one key of their own, such as the receipt of a call.
+    if (keys.length > TRANSACTION_KEYS_MAX + 1) {
       return failedWith(
         "too-large",
         `a transaction has at most ${TRANSACTION_KEYS_MAX} keys, and this one has ${keys.length}`,
