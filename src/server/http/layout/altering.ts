@@ -11,16 +11,15 @@ import {
   declaredFields,
 } from "../../../core/config/bucket-features.js";
 import { Problem } from "../problem.js";
-import type { RouteCall } from "../routes/route.js";
 import type { ClusterView } from "./cluster-view.js";
-import { conflict, decide } from "./deciding.js";
+import { conflict, type Decider, decide } from "./deciding.js";
 
 /**
  * Makes the changes that `choose` returns, but for those that are in effect already. Resolves to the view after them.
  * `choose` is called again if the cluster has changed meanwhile.
  */
 export function alterBucket(
-  call: RouteCall,
+  call: Decider,
   choose: (view: ClusterView) => readonly FeatureChange[] | Problem,
 ): Promise<ClusterView | Problem> {
   return decide(call, (view) => {

@@ -1,5 +1,6 @@
 /**
- * How a request changes the cluster: it decides on the present state, and decides again if that has changed meanwhile.
+ * How a request changes the cluster: it waits for the earlier changes through this node, decides on the present state,
+ * and decides again if another node has changed that meanwhile.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterLogApi, ProposalOutcome } from "../../../core/cluster-log/log-api.js";
@@ -9,11 +10,20 @@ import { type ClusterState, type Command, refusalOf } from "../../../core/cluste
 import type { NodeId } from "../../../core/ports.js";
 import { Problem } from "../problem.js";
 import type { RouteCall } from "../routes/route.js";
+import type { Edge } from "../server/edge.js";
+import { ChangeQueue } from "./change-queue.js";
 import type { ClusterView } from "./cluster-view.js";
 
-/** How often a request decides anew. The leader's own entries change the state too, a few in a row. */
-const ATTEMPTS_MAX = 10;
+/** How often a request decides anew. Each lost attempt is another node's change, of which a whole queue may come first. */
+const ATTEMPTS_MAX = 1000;
 const NEW_NODES_RETRY_MS = 100;
+
+const QUEUES = new WeakMap<Edge, ChangeQueue>();
+
+type AtNode = Pick<RouteCall, "edge">;
+/** Who changes the cluster: a request, or a part of the node that gives the name for the log itself. */
+export type Decider = Pick<RouteCall, "edge" | "request"> | (AtNode & { readonly by: string });
+type Choice = (view: ClusterView) => Command | Problem | undefined;
 
 /** A request that does not fit the cluster as it is now. */
 export function conflict(detail: string): Problem {
@@ -21,14 +31,14 @@ export function conflict(detail: string): Problem {
 }
 
 /** The cluster log of this node, or a refusal while it has no state. */
-export function clusterLogOf({ edge }: RouteCall): ClusterLogApi | Problem {
+export function clusterLogOf({ edge }: AtNode): ClusterLogApi | Problem {
   const log = edge.reports.clusterLog();
   if (log?.state !== undefined) return log;
   return new Problem("unavailable", log?.whyNoState ?? "this node keeps no log of the cluster");
 }
 
 /** The cluster as this node knows it, also without a majority. */
-export async function localViewOf(call: RouteCall): Promise<ClusterView | Problem> {
+export async function localViewOf(call: AtNode): Promise<ClusterView | Problem> {
   const log = clusterLogOf(call);
   if (log instanceof Problem) return log;
   const { node, config, wallMs } = call.edge;
@@ -48,7 +58,7 @@ export async function localViewOf(call: RouteCall): Promise<ClusterView | Proble
 }
 
 /** The cluster with all changes that were made before this request, through any node. This needs a majority. */
-export async function freshViewOf(call: RouteCall): Promise<ClusterView | Problem> {
+export async function freshViewOf(call: AtNode): Promise<ClusterView | Problem> {
   const log = clusterLogOf(call);
   if (log instanceof Problem) return log;
   const state = await new Promise<ClusterState | undefined>((resolve) => log.read(resolve));
@@ -71,21 +81,32 @@ export async function awaitNewNodes(call: RouteCall, ids: readonly NodeId[] = []
   }
 }
 
-/** Proposes the command that `choose` returns, unless that is undefined. Resolves to the view after the command. */
-export async function decide(
-  call: RouteCall,
-  choose: (view: ClusterView) => Command | Problem | undefined,
-): Promise<ClusterView | Problem> {
+/**
+ * Proposes the command that `choose` returns, unless that is undefined. Resolves to the view after the command.
+ * `choose` is called again whenever the cluster has changed meanwhile.
+ */
+export function decide(call: Decider, choose: Choice): Promise<ClusterView | Problem> {
+  const queue = QUEUES.get(call.edge) ?? new ChangeQueue();
+  QUEUES.set(call.edge, queue);
+  // A socket that closes while its request waits no longer tells its address.
+  const by = "by" in call ? call.by : operatorOf(call);
+  return queue.add(() => decideNow(call, by, choose, queue));
+}
+
+async function decideNow(call: AtNode, by: string, choose: Choice, queue: ChangeQueue): Promise<ClusterView | Problem> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const view = await freshViewOf(call);
-    if (view instanceof Problem) return view;
+    if (view instanceof Problem) {
+      queue.refuseWaiting(view);
+      return view;
+    }
     const command = choose(view);
     if (command === undefined || command instanceof Problem) return command ?? view;
     const refusal = refusalOf(view.state, command);
     if (refusal !== undefined) return conflict(refusal);
     const log = clusterLogOf(call) as ClusterLogApi;
     const outcome = await new Promise<ProposalOutcome>((resolve) => {
-      log.propose(command, view.state.revision, operatorOf(call), resolve);
+      log.propose(command, view.state.revision, by, resolve);
     });
     if (outcome.kind !== "stale")
       return problemOfOutcome(log, outcome) ?? { ...view, state: log.state as ClusterState };
@@ -106,7 +127,7 @@ function noMajority({ voters }: ClusterLogApi, effect: string): Problem {
 }
 
 /** Who asks, for the log: the name of the token, and the address. */
-export function operatorOf({ edge, request: { headers, socket } }: RouteCall): string {
+export function operatorOf({ edge, request: { headers, socket } }: Pick<RouteCall, "edge" | "request">): string {
   const token = edge.access?.tokenOf({ headers })?.id;
   const address = socket.remoteAddress?.replace(/^::ffff:/, "") ?? "unknown";
   return token === undefined ? address : `${token} at ${address}`;
