@@ -16,6 +16,11 @@ import { nearestName, TIMER_MS_MAX } from "../util/text.js";
 import type { TokenRoles } from "./tokens.js";
 
 export interface ClusterOptions extends ClusterSettings {
+  /**
+   * The path or file URL of a cluster file, such as `cluster.yaml`. The cluster gets its `buckets`, `defaults`,
+   * `consistency`, `hedge` and `redis`, and its replication as far as there are nodes. Other options take precedence.
+   */
+  readonly config?: string | { readonly href: string } | undefined;
   /** The number of nodes, named n1, n2, …; or a list such as `[{ id: 'a', datacenter: 'dc1' }]`. Default: 3. */
   readonly nodes?: number | readonly TestNodeOptions[] | undefined;
   /** Access tokens with their roles, such as `{ shop: ['read', 'write:carts'] }`. Default: none are needed. */
@@ -44,6 +49,10 @@ const OPTIONS: Readonly<Record<keyof ClusterOptions, Rule>> = {
     "1 or more, or a list such as [{ id: 'a' }, { id: 'b' }]",
     (value) => Array.isArray(value) || (Number.isInteger(value) && (value as number) >= 1),
   ],
+  config: [
+    "the path of a cluster file, such as 'cluster.yaml'",
+    (value) => (typeof value === "string" ? value !== "" : /^file:/.test((value as URL | null)?.href ?? "")),
+  ],
   tokens: ["roles by name, such as { shop: ['read', 'write:carts'] }", isObject],
   log: ["a function that takes a line", (value) => typeof value === "function"],
   distanceMs: DELAY,
@@ -70,6 +79,7 @@ export function checkOptions(options: ClusterOptions): void {
     if (rule === undefined) throw new TypeError(unknown(name));
     if (value !== undefined) expect(name, value, rule);
   }
+  if (options.config !== undefined) expect("buckets", options.buckets ?? {}, ["buckets by name", isObject]);
   const count = typeof options.nodes === "object" ? options.nodes.length : (options.nodes ?? 0);
   expect("nodes", count, [`at most ${NODES_MAX}, because each is a process`, () => count <= NODES_MAX]);
   if (typeof options.nodes !== "object") return;

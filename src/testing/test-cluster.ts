@@ -11,6 +11,7 @@ import type { NodeConfig } from "../core/config/cluster.js";
 import type { NodeId } from "../core/ports.js";
 import { defaultReplication } from "../server/cluster-file/rules.js";
 import { CleanupProcess } from "./cleanup.js";
+import { withConfigFile } from "./config-option.js";
 import { NO_FAULTS, type Slowness } from "./fault-transport.js";
 import {
   changeMembers,
@@ -103,8 +104,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Creates the folder and the cluster file. No node runs yet. */
-  static async create(options: ClusterOptions): Promise<TestCluster> {
-    checkOptions(options);
+  static async create(given: ClusterOptions): Promise<TestCluster> {
+    checkOptions(given);
+    const options = withConfigFile(given, NODES);
     const { nodes = NODES, deadlineMs = DEADLINE_MS } = options;
     const ports = await freePorts(2 * nodeOptions(nodes).length);
     const folder = mkdtempSync(join(tmpdir(), "murmur-testing-"));

@@ -200,6 +200,21 @@ const DEFAULT_PARTITIONS = 1024;
 
 /** Reads and checks a cluster file. Returns the configuration, or all mistakes in the order of the file. */
 export function loadClusterFile(path: string): ClusterConfig | ConfigMistake[] {
+  const text = readText(path);
+  return typeof text === "string" ? parseClusterFile(text, path) : text;
+}
+
+/** The checked settings of a cluster file as they are written. Its secret and its data need not be on this machine. */
+export function loadClusterShape(path: string): ClusterShape | ConfigMistake[] {
+  const text = readText(path);
+  if (typeof text !== "string") return text;
+  const file = new YamlFile(path, text);
+  const cluster = checkedDraft(file);
+  const mistakes = file.sortedMistakes();
+  return mistakes.length > 0 ? mistakes : (cluster as ClusterShape);
+}
+
+function readText(path: string): string | ConfigMistake[] {
   const problem = (sentence: string, line = 1, column = 1): ConfigMistake[] => [
     { file: path, line, column, key: "the file", sentence },
   ];
@@ -212,7 +227,7 @@ export function loadClusterFile(path: string): ClusterConfig | ConfigMistake[] {
     return problem(`expected a readable file, found ${reasonOf(error)}`);
   }
   const text = decodeFile(bytes);
-  if (text !== undefined) return parseClusterFile(text, path);
+  if (text !== undefined) return text;
   const before = Buffer.from(bytes).toString("utf8").split("\ufffd", 1).join().split("\n");
   return problem(
     "expected UTF-8, found other bytes; save it as UTF-8",
@@ -233,19 +248,26 @@ function decodeFile(bytes: Uint8Array): string | undefined {
   return text?.replace(/\r(?!\n)/g, "\n");
 }
 
-/** Checks the text of a cluster file. `path` appears in the mistakes, and relative paths begin at its directory. */
-export function parseClusterFile(text: string, path: string): ClusterConfig | ConfigMistake[] {
-  const file = new YamlFile(path, text);
-  if (file.value === undefined) return file.sortedMistakes();
+/** Reports the mistakes in the settings to the file, and returns the sound ones, if it has any. */
+function checkedDraft(file: YamlFile): Draft<ClusterShape> | undefined {
+  if (file.value === undefined) return undefined;
   if (file.value === null) {
     file.refuse([], "expected a map with at least cluster and nodes, found an empty file");
-    return file.sortedMistakes();
+    return undefined;
   }
   const shape = clusterShape.safeParse(file.value);
   for (const issue of shape.error?.issues ?? []) refuseIssue(file, issue);
   const cluster = (shape.success ? shape.data : pruned(file.value, shape.error.issues)) as Draft<ClusterShape>;
   checkRules(cluster, file);
   checkMergeFiles(cluster, file);
+  return cluster;
+}
+
+/** Checks the text of a cluster file. `path` appears in the mistakes, and relative paths begin at its directory. */
+export function parseClusterFile(text: string, path: string): ClusterConfig | ConfigMistake[] {
+  const file = new YamlFile(path, text);
+  const cluster = checkedDraft(file);
+  if (cluster === undefined) return file.sortedMistakes();
   const secret = readSecret(cluster.security?.secretFile, file);
   const data = cluster.data === undefined ? undefined : dataFolder(cluster.data, dirname(path));
   if (data?.trouble !== undefined && !data.exists) file.refuse(["data"], data.trouble);
