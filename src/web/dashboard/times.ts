@@ -4,7 +4,8 @@
 import { html, useEffect, useRef, useState, type VNode } from "../lib/preact.js";
 import uPlot from "../lib/uplot.js";
 import { useMedia, useNarrow, useWidth } from "../parts/hooks.js";
-import { grouped, ms } from "../parts/words.js";
+import { timeLabel } from "../parts/tail.js";
+import { ms } from "../parts/words.js";
 
 import { type NodeView, typicalMs } from "./node-views.js";
 
@@ -79,7 +80,7 @@ function optionsOf(element: HTMLElement, onPoint: (index: number | undefined) =>
         splits: powers,
         filter: (_, times) => times,
         grid: { stroke: colour("line"), width: 1 },
-        values: (_, times) => times.map((time) => `${time < 1 ? Number(time.toPrecision(1)) : grouped(time)} ms`),
+        values: (_, times) => times.map(timeLabel),
       },
     ],
     series: [{}, line("blue", 2.2), line("wave", 1.2)],

@@ -67,7 +67,7 @@ export function Tail({ curves, widthPx, heightPx }: TailProps): VNode {
       )}
       ${times.map(
         (time) => html`<path class="grid" d="M${x(time)} ${TOP_PX}V${bottom}" />
-          <text x=${x(time)} y=${bottom + 20} text-anchor="middle">${time < 1 ? time : grouped(time)} ms</text>`,
+          <text x=${x(time)} y=${bottom + 20} text-anchor="middle">${timeLabel(time)}</text>`,
       )}
       ${curves.map((curve) => shown(curve).length > 0 && html`<path class="curve ${curve.kind}" d=${line(shown(curve))} />`)}
     </svg>
@@ -79,6 +79,12 @@ export function Tail({ curves, widthPx, heightPx }: TailProps): VNode {
       )}
     </figcaption>
   </figure>`;
+}
+
+/** The label of a power of ten on an axis. Long times are in seconds, because "100,000 ms" does not fit. */
+export function timeLabel(timeMs: number): string {
+  const rounded = Number(timeMs.toPrecision(1));
+  return rounded < 1000 ? `${rounded} ms` : `${grouped(rounded / 1000)} s`;
 }
 
 /** The powers of ten from below all values to above them. */
