@@ -219,6 +219,13 @@ describe("transactions on a node", () => {
     assert.match((await run('{"reads":[{"bucket":"accounts","key":"a","sort":"s"}]}')).stderr, /reads\[0\]\.sort/);
     for (const wrong of ["{", "[]", '{"writes":[1]}']) assert.equal((await run(wrong)).code, 2, wrong);
   });
+
+  test("murmur transact --json tells when a value expires", async () => {
+    await node.db.bucket(bucket).put("brief", 1, { ttl: "1h" });
+    const reads = JSON.stringify({ reads: [{ bucket, key: "brief" }] });
+    const { stdout } = await murmur(["transact", "-", "--json", "--node", node.url, "--timeout", "20s"], reads);
+    assert.deepEqual(new Date(JSON.parse(stdout).expiresAt), (await node.db.bucket(bucket).get("brief")).expiresAt);
+  });
 });
 
 describe("transactions whose answers are lost", () => {

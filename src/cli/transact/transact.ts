@@ -19,6 +19,7 @@ interface TransactOptions extends KeyOptions {
   readonly idempotencyKey?: string;
 }
 
+type ReadResult = Partial<Sibling> & { readonly context?: string; readonly expiresAt?: string };
 type Fields = Readonly<Record<string, unknown>>;
 
 export async function transact(file: string, options: TransactOptions): Promise<ExitCode> {
@@ -106,10 +107,10 @@ async function printReads(cluster: Cluster, fields: Fields, { json }: TransactOp
     throw new CommandFailure(EXIT.usage, `bad-request: ${problem.detail}`, problem);
   }
   if (answer.status !== 200) throw problemFailure(answer);
-  const { results } = jsonOf(answer) as { results: readonly (Partial<Sibling> & { readonly context?: string })[] };
+  const { results } = jsonOf(answer) as { results: readonly ReadResult[] };
   for (const [index, read] of (fields.reads as readonly TransactionKey[]).entries()) {
-    const { value, contentType, context: version = null } = results[index] ?? {};
-    if (json) printJson({ ...read, found: value !== undefined, value, contentType, version });
+    const { value, contentType, expiresAt, context: version = null } = results[index] ?? {};
+    if (json) printJson({ ...read, found: value !== undefined, value, contentType, version, expiresAt });
     else if (value === undefined) say(`${labelOf(read)}: not found`);
     else print([labelOf(read), version, contentLine(Buffer.from(value, "base64"))].join("\t"));
   }
