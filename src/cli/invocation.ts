@@ -15,6 +15,8 @@ export interface Invocation {
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;
+  /** The run is a line of `murmur shell`, so other output follows its own. */
+  readonly isInShell?: boolean;
   /** The exit code if the run ends early because nobody reads stdout any more. */
   exitCode?: number | string | null | undefined;
 }
@@ -24,9 +26,15 @@ export interface Invocation {
  * so only tests use it.
  */
 const running = new AsyncLocalStorage<Invocation>();
+let current: Invocation = process;
 
 export function invocation(): Invocation {
-  return running.getStore() ?? process;
+  return running.getStore() ?? current;
+}
+
+/** Begins the next run of a process that makes one after the other, as that of the shell does. */
+export function beginInvocation(own: Invocation): void {
+  current = own;
 }
 
 /** Runs `work`, and all that it starts, with these streams in place of those of the process. */

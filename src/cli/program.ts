@@ -36,6 +36,7 @@ import { print, printJson, say, sayFailure } from "./output/terminal.js";
 import { addLessonCommand } from "./playground/declare.js";
 import { addRunCommands } from "./run/declare.js";
 import { addSetupCommands } from "./setup/declare.js";
+import { addShellCommand } from "./shell/declare.js";
 import { addSimulateCommand } from "./simulate/declare.js";
 import { addStoreCommands } from "./stores/declare.js";
 import { addTokenCommands } from "./token/declare.js";
@@ -44,7 +45,7 @@ import { addTransactCommand } from "./transact/declare.js";
 /** The families of commands under their headings, in the order of `murmur --help`. The three main uses come first. */
 const FAMILIES = {
   "Run nodes from a cluster.yaml:": [addRunCommands, addSetupCommands, addConfigCommands],
-  "Read and write, with the consistency level chosen per query:": [addKeyCommands],
+  "Read and write, with the consistency level chosen per query:": [addShellCommand, addKeyCommands],
   "Benchmark tail latency, with and without hedged reads:": [addBenchCommand],
   "Buckets, indexes, feeds, transactions and locks:": [
     addBucketCommands,
@@ -77,11 +78,14 @@ const EXIT_CODES = `
 Exit codes: 0 ok, 1 failure, 2 usage, 3 not found, 4 consistency level not met, 5 unreachable,
 6 siblings need a decision, 7 a condition does not hold. Data goes to stdout, everything else to stderr.`;
 
+/** Gets the parsed command before it runs, and may change its options or refuse it. */
+type Prepare = (command: Command) => void;
+
 /** Runs the command with these arguments. An error becomes a message and an exit code. */
-export async function run(words: readonly string[]): Promise<number> {
+export async function run(words: readonly string[], prepare?: Prepare): Promise<number> {
   const outcome: Outcome = { exitCode: EXIT.ok, json: false };
   try {
-    const program = buildProgram(outcome);
+    const program = buildProgram(outcome, prepare);
     await program.parseAsync(withDashedKey(program, words), { from: "user" });
     return outcome.exitCode;
   } catch (error) {
@@ -99,7 +103,7 @@ function reportError(error: unknown, json: boolean): ExitCode {
   return isExpected ? error.exitCode : EXIT.failure;
 }
 
-export function buildProgram(outcome: Outcome): Command {
+export function buildProgram(outcome: Outcome, prepare?: Prepare): Command {
   const onExit: OnExit = (exitCode) => {
     outcome.exitCode = exitCode;
   };
@@ -119,6 +123,7 @@ export function buildProgram(outcome: Outcome): Command {
     .addHelpText("before", MAIN_USES)
     .addHelpText("after", EXIT_CODES);
   program.hook("preAction", async (_program, command) => {
+    prepare?.(command);
     const { json, ca, tokenFile } = command.opts();
     outcome.json = json === true;
     if (tokenFile !== undefined) useTokenFile(tokenFile);

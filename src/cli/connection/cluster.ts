@@ -25,7 +25,7 @@ import { defaultFile, projectAt } from "./project.js";
 import {
   hasCaFile,
   hasTlsTrouble,
-  nodeAgent,
+  keepAliveAgent,
   nodeProtocol,
   reasonOf,
   useAddress,
@@ -79,7 +79,7 @@ export class Cluster {
     /** The cluster to which the nodes must belong. If it is undefined, any cluster that answers is accepted. */
     readonly expected?: ExpectedCluster,
   ) {
-    this.agent = nodeAgent(urls[0] ?? "", { keepAlive: true });
+    this.agent = keepAliveAgent(urls[0] ?? "");
   }
 
   /** The answer of the first node that takes requests, with any status. If all refuse, the refusal of the first. */
@@ -157,7 +157,7 @@ export class Cluster {
 }
 
 /** Loads the CommonJS build of axios, which is one file instead of eighty, and loads in half the time. */
-function loadAxios(): AxiosStatic {
+export function loadAxios(): AxiosStatic {
   return createRequire(import.meta.url)("axios") as AxiosStatic;
 }
 

@@ -61,6 +61,22 @@ export function nodeAgent(url: string, settings?: AgentOptions): Agent {
   return agentFor(url, url.startsWith("https:") ? trustedCa() : undefined, settings);
 }
 
+/** The agents that outlive a command, by protocol and trusted certificates. */
+let keptAgents: Map<string, Agent> | undefined;
+
+/** Lets the following commands of this process share their connections. */
+export function keepConnections(): void {
+  keptAgents ??= new Map();
+}
+
+/** An agent that keeps its connections open between requests. */
+export function keepAliveAgent(url: string): Agent {
+  const trust = url.startsWith("https:") ? `https ${trustedCa() ?? ""}` : "http";
+  const agent = keptAgents?.get(trust) ?? nodeAgent(url, { keepAlive: true });
+  keptAgents?.set(trust, agent);
+  return agent;
+}
+
 const REASONS: Readonly<Record<string, string>> = {
   ECONNREFUSED: "refused",
   ECONNABORTED: "silent",

@@ -267,6 +267,7 @@ function linesOf(envelope: Envelope): TraceLine[] {
 function writeValue(name: string, value: Buffer, contentType: string): void {
   if (!invocation().stdout.isTTY) {
     invocation().stdout.write(value);
+    if (invocation().isInShell && value.at(-1) !== 0x0a) invocation().stdout.write("\n");
     return;
   }
   if (!isUtf8(value)) {

@@ -1,0 +1,73 @@
+/** `murmur shell` as a process: with piped lines, and in a pseudo-terminal. */
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { shellWord } from "../../src/util/words.js";
+import { eventually } from "../eventually.js";
+import { FakeNode, MAIN, start, temporaryFolder } from "./harness.js";
+
+const [CTRL_C, CTRL_D, UP] = ["\u0003", "\u0004", "\u001b[A"];
+const hasScript = String(spawnSync("script", ["--version"]).stdout).includes("util-linux");
+
+test("piped lines share a connection, go on after an error, and end with the code of the first", async (context) => {
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  node.buckets = [];
+  const sockets = new Set<unknown>();
+  node.instead = (_, response) => {
+    sockets.add(response.socket);
+    return false;
+  };
+  const shell = start(["shell", "--node", node.url]);
+  const lines = ["put a k one", "put a k", "get a k", "consistency one", "hedge p95", "get a k", "exit", "put a k two"];
+  shell.process.stdin?.write(`${lines.join("\r\n")}\n`);
+  const { code, stdout, stderr } = await shell.ended;
+  assert.deepEqual([code, stdout, sockets.size], [2, "one\none\n", 1], stderr);
+  assert.match(stderr, /cannot read it.*\n\([\d.,]+ ms\)\nline 2 ended with exit code 2/);
+  assert.deepEqual([node.last.query.get("r"), node.last.query.get("hedge")], ["ONE", "p95"]);
+});
+
+test("in a terminal, Ctrl-C and Ctrl-D end a command and not the shell", { skip: !hasScript }, async (context) => {
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  node.buckets = [{ bucket: "users", type: "register" }];
+  node.instead = ({ path }) => path.endsWith("/hung");
+  const history = join(temporaryFolder(), "history");
+  const command = ["exec", process.execPath, MAIN, "shell", "--node", node.url].map(shellWord).join(" ");
+  const env = { ...process.env, TERM: "xterm", MURMUR_HISTORY: history };
+  const terminal = spawn("script", ["-qec", command, "/dev/null"], { env });
+  context.after(() => terminal.kill());
+  let screen = "";
+  terminal.stdout.on("data", (text) => {
+    screen += text;
+  });
+  const type = async (keys: string, expected: RegExp) => {
+    screen = "";
+    terminal.stdin.write(keys);
+    await eventually(
+      () => screen,
+      (shown) => expected.test(shown),
+    );
+  };
+  await type("", /\[default\]> /);
+  await type("consistency ONE\r", /\[ONE\]> /);
+  await type("pu", /pu/);
+  await type("\t", /t /);
+  await type("users ada\r", /end it with Ctrl-D/);
+  await type(`Lovelace\r${CTRL_D}`, /\]> /);
+  await type("get users hung --timeout 1h\r", /1h/);
+  await eventually(() => node.last.path.endsWith("/hung"));
+  await type(CTRL_C, /interrupted.*\[ONE\]> /s);
+  await type(`abandoned${CTRL_C}`, /\^C.*\]> /s);
+  await type("get users ada\r", /Lovelace.* ms\).*\]> /s);
+  await type(`${UP}\r`, /Lovelace.* ms\).*\]> /s);
+  terminal.stdin.write(CTRL_D);
+  assert.deepEqual(await once(terminal, "exit"), [0, null]);
+  assert.equal(
+    readFileSync(history, "utf8"),
+    "consistency ONE\nput users ada\nget users hung --timeout 1h\nget users ada\n",
+  );
+});

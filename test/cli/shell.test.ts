@@ -1,0 +1,70 @@
+/** The parts of `murmur shell` that need no process. shell.long.ts has the whole. */
+import assert from "node:assert/strict";
+import { statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { buildProgram } from "../../src/cli/program.js";
+import { complete } from "../../src/cli/shell/completion.js";
+import { HISTORY_LINES_MAX, History } from "../../src/cli/shell/history.js";
+import { applySettings, type Settings } from "../../src/cli/shell/settings.js";
+import { wordsOf } from "../../src/cli/shell/words.js";
+import { shellWord } from "../../src/util/words.js";
+import { temporaryFolder } from "./harness.js";
+
+test("a line has the words that Bash would find, and JSON keeps its quotes", () => {
+  const odd = ["", "it's", "a\tb\n", "é\u001b!'", "$HOME", "{x", "a|b", "#", "\\", "😀"];
+  assert.deepEqual(wordsOf(odd.map(shellWord).join(" ")), odd);
+  assert.deepEqual(wordsOf('npx murmur put a\\ b "c \\"d" #fff # why'), ["put", "a b", 'c "d', "#fff"]);
+  assert.deepEqual(wordsOf('{"a": ["} \\""]} tags=["x"]'), ['{"a": ["} \\""]}', 'tags=["x"]']);
+  for (const line of ["get a 'b", "delete a b > log", "get a b;", 'put a b {"c": 1', "get a \\", "get a $'\\377'"]) {
+    assert.throws(() => wordsOf(line), { exitCode: 2 }, line);
+  }
+});
+
+test("Tab completes commands, options, their values and buckets", async () => {
+  const program = buildProgram({ exitCode: 0, json: false });
+  for (const [line, expected] of Object.entries({
+    consi: ["consistency "],
+    "consistency Q": ["QUORUM "],
+    "bucket cl": ["clear "],
+    "bucket clear u": ["users "],
+    "map set ": ["carts", "users"],
+    "get --timeout 1s c": ["carts "],
+    "get users ": [],
+    "get users ada --hed": ["--hedge "],
+    "get users ada --consistency O": ["ONE "],
+  })) {
+    assert.deepEqual((await complete(program, async () => ["users", "carts", "users"], line))[0], expected, line);
+  }
+});
+
+test("a setting is left out where the line says something else, or where the command would refuse it", async () => {
+  const optionsOf = (line: string, settings: Settings) =>
+    buildProgram({ exitCode: 0, json: false }, (command) => {
+      applySettings(command, settings);
+      throw command.opts();
+    })
+      .parseAsync(wordsOf(line), { from: "user" })
+      .catch((options) => options);
+  const all = { consistency: "ONE", hedge: "p95", trace: true };
+  assert.deepEqual(await optionsOf("get a b --consistency ALL", all), { ...all, consistency: "ALL" });
+  assert.deepEqual(await optionsOf("get a b --replicas", all), { replicas: true });
+  assert.deepEqual(await optionsOf("delete a b c", all), { consistency: "ONE" });
+  assert.deepEqual(await optionsOf("get a b", { consistency: "ANY" }), {});
+  assert.deepEqual(await optionsOf("put a b c", { consistency: "ANY" }), { consistency: "ANY" });
+  assert.deepEqual(await optionsOf("bucket set a", all), {});
+  assert.deepEqual(await optionsOf("get a b --config c", { node: "n" }), { config: "c" });
+  assert.match((await optionsOf("restore dir", { node: "n" })).message, /add --config/);
+});
+
+test("the history is private and bounded, and gets no secrets", () => {
+  const path = join(temporaryFolder(), "history");
+  const history = new History(path, "sesame");
+  const secrets = [`put a b murmur_${"x".repeat(43)}`, "put a b sesame", "status --node http://a:b@c", " put a b c"];
+  for (const line of ["status --token-file t", ...secrets, ""]) history.add(line);
+  assert.deepEqual(history.read(), ["status --token-file t"]);
+  assert.equal(statSync(path).mode & 0o077, 0);
+  writeFileSync(path, "old\n".repeat(HISTORY_LINES_MAX));
+  history.add("new");
+  assert.deepEqual([history.read()[0], history.read().length], ["new", HISTORY_LINES_MAX]);
+});
