@@ -6,11 +6,16 @@ import { type AttributeValue, type Item, membersOf, own, typeOf } from "./value.
 
 /** Orders strings by their UTF-8 bytes. Returns undefined unless both are strings, both numbers or both binaries. */
 export function compareValues(a: AttributeValue, b: AttributeValue): number | undefined {
-  if (a.S !== undefined && b.S !== undefined) return Buffer.compare(Buffer.from(a.S), Buffer.from(b.S));
+  if (a.S !== undefined && b.S !== undefined) return compareBytes(a.S, b.S, "utf8");
   if (a.N !== undefined && b.N !== undefined) return compareNumbers(a.N, b.N);
-  if (a.B !== undefined && b.B !== undefined)
-    return Buffer.compare(Buffer.from(a.B, "base64"), Buffer.from(b.B, "base64"));
+  if (a.B !== undefined && b.B !== undefined) return compareBytes(a.B, b.B, "base64");
   return undefined;
+}
+
+function compareBytes(a: string, b: string, encoding: BufferEncoding): number {
+  // A filter may compare one huge value with thousands of small ones, so only the part that can matter is converted.
+  const length = Math.min(a.length, b.length) + 4;
+  return Buffer.compare(Buffer.from(a.slice(0, length), encoding), Buffer.from(b.slice(0, length), encoding));
 }
 
 export function areEqual(a: AttributeValue, b: AttributeValue | undefined): boolean {
