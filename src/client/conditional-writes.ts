@@ -1,6 +1,7 @@
 /**
  * What `create`, `compareAndSet`, `update` and locks share: the options of their requests, and the meaning of a refusal.
  */
+import { withFields } from "../util/with-fields.js";
 import { type Levels, levelOf } from "./arguments.js";
 import { MurmurError } from "./errors.js";
 import type { CreateOptions, GetOptions, PutOptions, UpdateOptions } from "./options.js";
@@ -12,7 +13,7 @@ export function conditionOf(version: string | undefined): PutOptions {
 
 /** The options of a conditional write, with an idempotency key: so it can be repeated. */
 export function withIdempotencyKey<Options extends CreateOptions>(options: Options): Options {
-  return { ...options, idempotencyKey: options?.idempotencyKey ?? true };
+  return withFields(options, { idempotencyKey: options?.idempotencyKey ?? true });
 }
 
 /** The levels that may be less than a majority of all replicas. */

@@ -2,8 +2,10 @@
  * Checks the items of a transaction, and encodes them as `POST /v1/transaction` takes them. Every unknown field is
  * refused, because a misspelled condition would let the transaction commit when it should not.
  */
+
 import { asBuffer } from "../../util/bytes.js";
 import { nearestName } from "../../util/text.js";
+import { withFields } from "../../util/with-fields.js";
 import { checkBucket, checkKey, hasNoVersion, ttlOf, versionOf } from "../arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
 import type { KeyOrCell } from "../options.js";
@@ -70,12 +72,11 @@ export function checkedKeys(bucket: string, keys: readonly KeyOrCell[], call: st
 
 function encodeCheck(check: TransactionCheck, place: string, names: readonly string[] = CHECK_FIELDS): SentCheck {
   checkFields(place, check, names);
-  return {
-    ...checkedKey(check, place),
+  return withFields(checkedKey(check, place), {
     ifAbsent: hasNoVersion(check) || check.ifAbsent,
     ifVersion: versionOf(check),
     ifExists: check.ifExists,
-  };
+  });
 }
 
 export function encodeWrite(write: TransactionPut | TransactionDelete, place: string): SentWrite {
@@ -88,11 +89,10 @@ export function encodeWrite(write: TransactionPut | TransactionDelete, place: st
   }
   if (value === undefined) throw badRequest(`${place} has no value; give it one, or delete the key`);
   const encoded = encodeInPlace(value, contentType, `${place}.value`);
-  return {
-    ...item,
+  return withFields(item, {
     value: asBuffer(encoded.bytes).toString("base64"),
     contentType: encoded.contentType,
     ttl: ttlOf(ttl),
     fence,
-  };
+  });
 }

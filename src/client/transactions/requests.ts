@@ -1,7 +1,9 @@
 /**
  * The two uses of `POST /v1/transaction`: reading keys at one moment, and committing writes under conditions.
  */
+
 import { utf8 } from "../../util/bytes.js";
+import { withFields } from "../../util/with-fields.js";
 import { idempotencyKeyOf } from "../arguments.js";
 import { learnNow, parsedAnswer, writeRefusalOfOldNode } from "../cluster-call.js";
 import { clockMsOf } from "../cluster-clock.js";
@@ -167,6 +169,6 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
     };
     const what = { kind: "bulk", isWrite, owners: [], mayHedge: false, isIdempotent: true, clock: undefined } as const;
     const waitsUntilMs = isWrite ? shared.world.nowMs() + ALONE_MS : undefined;
-    begin(shared, { ...what, waitsUntilMs, request, take, onFailed }, bounds);
+    begin(shared, withFields(what, { waitsUntilMs, request, take, onFailed }), bounds);
   });
 }

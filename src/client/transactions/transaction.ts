@@ -2,6 +2,7 @@
  * `db.transaction`: optimistic concurrency control. The function holds no lock. Its writes are collected, and the versions
  * that it has read become the conditions of one request. If one of them has changed, the function runs again.
  */
+import { withFields } from "../../util/with-fields.js";
 import { ClientBucket } from "../bucket.js";
 import { type CallTurn, withTurn } from "../call-turns.js";
 import { badRequest, MurmurError } from "../errors.js";
@@ -165,7 +166,7 @@ class Run implements Transaction {
     checkFields("the options of tx.put", options, ["sort", "contentType", "ttl", "fence"]);
     const address = checkedKey({ bucket: this.bucketName(bucket), key, sort: options.sort }, "tx.put");
     const item = { ...options, ...address };
-    const encode = (valid: unknown) => encodeWrite({ ...item, value: valid }, "tx.put");
+    const encode = (valid: unknown) => encodeWrite(withFields(item, { value: valid }), "tx.put");
     this.write(address, bucket instanceof SchemaBucket ? bucket.withValid(key, value, encode) : encode(value));
   }
 
@@ -317,7 +318,7 @@ function lastWrite(earlier: SentWrite | undefined, write: SentWrite): SentWrite 
 }
 
 function checkOf({ address, stored: { version } }: Fetched): SentCheck {
-  return version === undefined ? { ...address, ifAbsent: true } : { ...address, ifVersion: version };
+  return version === undefined ? { ...address, ifAbsent: true } : withFields(address, { ifVersion: version });
 }
 
 /** Each read decodes anew, so the function may change the object that it gets. */

@@ -6,6 +6,7 @@
  * made and replaced, and only its id can tell.
  */
 
+import { withFields } from "../../util/with-fields.js";
 import { type Agreed, NO_VERSION } from "../crdt/agreed.js";
 import { NO_CHANGES } from "../crdt/known-changes.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
@@ -119,7 +120,7 @@ function knownAfter(current: Agreed | undefined, { id, version }: Omit<Propose, 
     (untilMs, index) => untilMs <= moment.nowMs || (index < known.count - OLD_IDS_MAX && !isYoung(untilMs)),
   );
   if (id === undefined) return kept;
-  return kept.with({ ...id, version, untilMs: Math.floor(moment.nowMs + idKeptMs) }, keptIdsMax);
+  return kept.with(withFields(id, { version, untilMs: Math.floor(moment.nowMs + idKeptMs) }), keptIdsMax);
 }
 
 /** The state without a change, under a new ballot. */

@@ -13,6 +13,7 @@ import { assert } from "../../util/assert.js";
 import { bytesToMapKey } from "../../util/bytes.js";
 import { ExactSum } from "../../util/exact-sum.js";
 import { timeLeftMs } from "../../util/request-time.js";
+import { withFields } from "../../util/with-fields.js";
 import { isEmptyContext } from "../crdt/causal-context.js";
 import { bytesOfView } from "../crdt/lattice.js";
 import {
@@ -131,7 +132,7 @@ export function withSharedMessages(parts: CoordinatorParts, onFull: () => void):
   const clock = new GroupingClock(parts.clock, parts.later);
   const { call, limits, later } = parts;
   const messages = new MessageBatcher({ call, clock, limits, later, onFull });
-  return { ...parts, clock, messages, call: messages.call };
+  return withFields(parts, { clock, messages, call: messages.call });
 }
 
 /** Runs all items; `done` is called exactly once, when the last of them has its outcome. */

@@ -1,7 +1,7 @@
 /**
  * The agreed register: the value of a cell on whose changes a majority of its owners agrees, one after the other.
  *
- * A state is never changed at one replica, so `mutate` does not exist here: coordinator/proposer.ts makes each state from
+ * A state is never changed at one replica, so `mutate` does not exist here: agreement/proposer.ts makes each state from
  * the one before, and only decided states are merged. So the merge is simple: the later decision wins.
  *
  * A state has two stamps:
@@ -130,9 +130,10 @@ function decode(bytes: Uint8Array): State {
   if (tombstone && contentType.length + value.length > 0) throw new MalformedBytes("a tombstone with a value");
   if (tombstone && expiry !== undefined) throw new MalformedBytes("a tombstone with an expiry");
   const plain = { stamp, version, tombstone, contentType, value, fence, known };
+  // A spread would give each state a hidden class of its own: see util/with-fields.ts.
   return (ofTransactions ?? expiry ?? paged) === undefined
     ? plain
-    : { ...plain, ...ofTransactions, ...expiry, ...paged };
+    : Object.assign(plain, ofTransactions, expiry, paged);
 }
 
 function readTransactionFields(reader: Reader, flags: number): Pick<Agreed, "slot" | "barredUs" | "calls"> {

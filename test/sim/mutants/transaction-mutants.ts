@@ -122,7 +122,7 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
     name: "verdict-keeps-first-lock",
     defect: "a verdict leaves the lock that exempts its attempt from the bar",
     killedBy: ["core/agreement/transactions/transaction-change.test", "its own verdict"],
-    edits: [{ file: STEPS, find: "...cell, slot, barredUs", replace: "...cell, barredUs" }],
+    edits: [{ file: STEPS, find: "{ slot, barredUs", replace: "{ barredUs" }],
   },
   {
     name: "barred-attempt-locks",

@@ -5,6 +5,7 @@
 
 import { each } from "../../../util/each.js";
 import { RequestTime } from "../../../util/request-time.js";
+import { withFields } from "../../../util/with-fields.js";
 import { type Failed, locateRow } from "../../coordinator/coordinator.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
 import { highestTimeUs } from "../../crdt/causal-context.js";
@@ -61,15 +62,19 @@ export class QueuedTransaction {
     const { parts, call, turn, lockedChecks } = this;
     const beforeRetry = (retry: () => void) =>
       turn.onConflict((status) => (status === "granted" ? retry() : this.done(CONTENDED)));
-    const transaction: Transaction = new Transaction(parts, { ...call, lockedChecks, beforeRetry }, (outcome) => {
-      const failed = outcome.ok ? undefined : outcome.failed;
-      const unmet = this.items.filter((item) => isAmong(failed ?? [], item)).map(keyOf);
-      turn.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, unmet);
-      if (failed === undefined) return this.done(outcome);
-      // The client wants to know all conditions that fail, so the untested ones are read.
-      const untested = transaction.untested.filter((item) => !isAmong(failed, item));
-      this.findUnmet(untested, this.refusingTime(), (more) => this.refuse([...failed, ...more]));
-    });
+    const transaction: Transaction = new Transaction(
+      parts,
+      withFields(call, { lockedChecks, beforeRetry }),
+      (outcome) => {
+        const failed = outcome.ok ? undefined : outcome.failed;
+        const unmet = this.items.filter((item) => isAmong(failed ?? [], item)).map(keyOf);
+        turn.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, unmet);
+        if (failed === undefined) return this.done(outcome);
+        // The client wants to know all conditions that fail, so the untested ones are read.
+        const untested = transaction.untested.filter((item) => !isAmong(failed, item));
+        this.findUnmet(untested, this.refusingTime(), (more) => this.refuse([...failed, ...more]));
+      },
+    );
     transaction.begin();
   }
 

@@ -7,6 +7,7 @@
 
 import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
+import { withFields } from "../../../util/with-fields.js";
 import {
   type CoordinatorParts,
   type Failed,
@@ -89,7 +90,7 @@ export function sendWhenFree(
   const send = (): void =>
     sendStep(parts, order, time, (end) => {
       const slot = blockerIn(end);
-      if (slot === undefined || waiter.givesWayTo(slot)) done({ ...end, row });
+      if (slot === undefined || waiter.givesWayTo(slot)) done(withFields(end, { row }));
       else waiter.wait(slot, (failure) => (failure === undefined ? send() : done({ failure, row })));
     });
   send();

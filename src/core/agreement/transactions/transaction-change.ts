@@ -12,6 +12,7 @@
 
 import { unreachable } from "../../../util/assert.js";
 import { equalBytes, NO_BYTES } from "../../../util/bytes.js";
+import { withFields } from "../../../util/with-fields.js";
 import type { Limits } from "../../config/limits.js";
 import { type Agreed, NO_VERSION } from "../../crdt/agreed.js";
 import { type KnownChanges, NO_CHANGES } from "../../crdt/known-changes.js";
@@ -54,7 +55,7 @@ export function judgeStep(cell: Agreed, request: StepRequest, step: Step, moment
       return changed({ ...resolved, slot: undefined }, moment);
     }
     case "clear":
-      return own?.kind === "record" ? changed({ ...cell, slot: undefined }, moment) : unchanged("done");
+      return own?.kind === "record" ? changed(withFields(cell, { slot: undefined }), moment) : unchanged("done");
     default:
       return unreachable(step);
   }
@@ -74,7 +75,7 @@ function lock(cell: Agreed, request: StepRequest, step: StepOf<"lock">, moment: 
   const roomBytes = Math.min(moment.limits.frameBytesMax, moment.limits.peerQueueBytesMax) * VALUES_SHARE_MAX;
   if (op?.kind === "put" && cell.value.length + op.value.length > roomBytes) return unchanged("too-large");
   const { first, since, patienceMs } = step;
-  return changed({ ...cell, slot: { kind: "lock", attempt, first, since, patienceMs, op, fence } }, moment);
+  return changed(withFields(cell, { slot: { kind: "lock", attempt, first, since, patienceMs, op, fence } }), moment);
 }
 
 /** The commit: one change writes the first key, the name of the call, and the record. */
@@ -89,7 +90,7 @@ function decide(cell: Agreed, request: StepRequest, step: StepOf<"decide">, mome
   if (calls === undefined) return unchanged("too-many-ids");
   const { others } = step;
   const slot: Slot | undefined = others.length === 0 ? undefined : { kind: "record", attempt, others };
-  return changed({ ...written(cell, op, attempt, fence), calls, slot }, moment);
+  return changed(withFields(written(cell, op, attempt, fence), { calls, slot }), moment);
 }
 
 /** Why an attempt can neither lock the cell nor commit at it, if so. */
@@ -112,7 +113,7 @@ function bar(cell: Agreed, { version, id }: StepRequest, step: StepOf<"verdict">
   const slot = slotOf(cell, version) === undefined ? cell.slot : undefined;
   const barred = isBarred(cell, version)
     ? cell
-    : { ...cell, slot, barredUs: Math.max(cell.barredUs ?? 0, version.timeUs) };
+    : withFields(cell, { slot, barredUs: Math.max(cell.barredUs ?? 0, version.timeUs) });
   const answerWith = (state: Agreed, status: Answer["status"], made = NO_VERSION): Judgement =>
     state === cell ? unchanged(status, made) : { ...changed(state, moment), answer: { status, version: made } };
   if (id === undefined) return answerWith(barred, "barred");
@@ -157,7 +158,7 @@ function withCall(
   if (kept.count >= limits.keptIdsMax) return undefined;
   // A client whose clock is behind must not shorten the time in which it may repeat its call.
   const untilMs = Math.max(beganMs, Math.floor(moment.nowMs)) + neededMs(limits) + limits.idKeptMs;
-  return kept.with({ ...id, version, untilMs }, limits.keptIdsMax);
+  return kept.with(withFields(id, { version, untilMs }), limits.keptIdsMax);
 }
 
 /** The names of calls that may still commit by some node's clock, and a few older ones for `idKeptMs` more. */

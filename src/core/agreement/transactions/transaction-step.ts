@@ -3,6 +3,7 @@
  */
 
 import type { RequestTime } from "../../../util/request-time.js";
+import { withFields } from "../../../util/with-fields.js";
 import { type CoordinatorParts, type Failure, failureBeforeSending, locateRow } from "../../coordinator/coordinator.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
 import type { Stamp } from "../../crdt/stamp.js";
@@ -36,7 +37,7 @@ export function sendStep(
   done: (end: ProposalEnd) => void,
 ): void {
   const { row, attempt, step } = order;
-  const wanted = { ...READING, ...order.wanted, step };
+  const wanted = withFields(READING, order.wanted, { step });
   const send = () => {
     const place = withAbleOwners(parts, locateRow(parts, row));
     const input = { wanted, version: attempt, level: "QUORUM" as const, deadlineMs: time.remainingMs };

@@ -15,6 +15,7 @@
 import { Writer } from "../../../util/bytes.js";
 import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
+import { withFields } from "../../../util/with-fields.js";
 import type { Failed, Failure, FailureKind } from "../../coordinator/coordinator.js";
 import { contextOf, NO_VERSION } from "../../crdt/agreed.js";
 import { BODY_BYTES, type ChangeId, ID_BYTES } from "../../crdt/operation.js";
@@ -197,9 +198,9 @@ export class Transaction {
   }
 
   private send({ version }: Attempt, item: Item, step: Step, done: (end: ItemEnd) => void): void {
-    const wanted = step.kind === "decide" ? { ...item.wanted, id: this.id } : item.wanted;
+    const wanted = step.kind === "decide" ? withFields(item.wanted, { id: this.id }) : item.wanted;
     const order = { row: item.row, attempt: version, step, wanted };
-    sendWhenFree(this.parts, order, this.since, this.call.time, (end) => done({ ...end, item }));
+    sendWhenFree(this.parts, order, this.since, this.call.time, (end) => done(withFields(end, { item })));
   }
 
   /**

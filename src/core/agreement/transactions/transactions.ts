@@ -5,6 +5,7 @@
 
 import { bytesToMapKey, compareBytes } from "../../../util/bytes.js";
 import { RequestTime } from "../../../util/request-time.js";
+import { withFields } from "../../../util/with-fields.js";
 import {
   type Failed,
   type Failure,
@@ -87,12 +88,11 @@ export class Transactions {
 
   private itemOf(given: TransactionKey & Partial<TransactionWrite>, list: Item["list"], index: number): Item {
     const { op, condition = READING.condition, fence } = given;
-    return {
-      ...this.located(given),
+    return withFields(this.located(given), {
       list,
       index,
       wanted: { op: list === "writes" ? op : undefined, condition, fence },
-    };
+    });
   }
 
   private refusalOfKeys(keys: readonly LocatedKey[]): Failed | undefined {

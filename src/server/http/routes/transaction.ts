@@ -14,6 +14,7 @@ import type {
 import type { Failure } from "../../../core/coordinator/coordinator.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
+import { withFields } from "../../../util/with-fields.js";
 import { splitTarget, TRANSACTION_PATH } from "../address.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries } from "../expiry.js";
@@ -61,7 +62,7 @@ function begin(edge: Edge, request: HttpRequest, response: HttpResponse): Proble
   readBody(edge, request, response, { what: "a transaction", bytesMax }, (body) => {
     if (body === undefined) return edge.leave(bodyBytes);
     const parsed = admitted(edge, request, parseTransaction(edge, body, idKey));
-    if (!(parsed instanceof Problem)) return run(edge, response, { ...parsed, beganMs, caller }, bodyBytes);
+    if (!(parsed instanceof Problem)) return run(edge, response, withFields(parsed, { beganMs, caller }), bodyBytes);
     edge.leave(bodyBytes);
     sendProblem(edge, response, parsed);
   });

@@ -19,6 +19,7 @@ import { bytesOfView, type View } from "../../../core/crdt/lattice.js";
 import type { ChangesOutcome } from "../../../core/feed/feed-api.js";
 import type { NodeApi } from "../../../core/node/node-api.js";
 import { timeLeftMs } from "../../../util/request-time.js";
+import { withFields } from "../../../util/with-fields.js";
 import type { Mergers } from "../sibling-answers.js";
 import { Claim, type FetchPlan, NO_ROOM, type ReadBudget, SMALL_BYTES_MAX } from "./read-budget.js";
 
@@ -201,7 +202,7 @@ function planOf<Request extends Timed, Outcome>(
 }
 
 function within<Request extends Timed>(request: Request, allowance: Allowance, waitedMs: number): Request {
-  return { ...request, allowance, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) };
+  return withFields(request, { allowance, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) });
 }
 
 /** Does what `within` does, with each field by its name, which is faster. */
