@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { VALUE_JSON } from "../../src/core/crdt/redis-value.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { murmur as run } from "./harness.js";
 
@@ -14,6 +15,9 @@ const TYPES = {
   profiles: "map",
   timelines: "row",
   scores: "row, cells: counter",
+  accounts: "register, writes: agreed",
+  seats: "row, writes: agreed",
+  cache: "redis",
 };
 let cluster: ProcessCluster;
 before(async () => {
@@ -33,6 +37,7 @@ function linesOf(bucket: string): object[] {
   const json = { contentType: "application/json", value: { name: "Ada", n: 1 } };
   const bytes = { contentType: "image/png", value64: Buffer.from([0, 255, 13, 10]).toString("base64") };
   const text = { contentType: "text/plain", expiresAt: new Date(TOMORROW).toISOString(), value: "a\r\n,b" };
+  const hash = { contentType: VALUE_JSON, value64: btoa('{"type":"hash","entries":[["name","Ada"]]}') };
   const edit = {
     set: { a: [1], b: 2 },
     counters: { n: 3 },
@@ -42,7 +47,12 @@ function linesOf(bucket: string): object[] {
   return KEYS.flatMap((key, index): object[] => {
     const one = { bucket, key };
     switch (bucket) {
+      case "cache":
+        return [
+          { bucket, key64: Buffer.from([0xfe, index]).toString("base64url"), ...(index % 2 === 0 ? hash : text) },
+        ];
       case "users":
+      case "accounts":
         return [{ ...one, ...[json, bytes, text][index % 3] }];
       case "carts":
         return [json, bytes, text].map((value) => ({ ...one, ...value }));
@@ -76,6 +86,19 @@ test("the copy of a bucket is equal to it", async () => {
       await murmur("import", copy, "--bucket", `${bucket}-${format}`);
       assert.deepEqual(await exported(`${bucket}-${format}`), original, `${bucket} ${format}`);
     }
+  }
+});
+
+test("a bucket that was cleared comes back from a backup", async () => {
+  const backups = join(cluster.folder, "backups");
+  const file = join(cluster.folder, "saved.ndjson");
+  await murmur("backup", backups);
+  for (const bucket of Object.keys(TYPES)) {
+    const original = await exported(bucket);
+    await murmur("bucket", "clear", bucket, "--yes");
+    await murmur("export", bucket, "--from-backup", backups, "--output", file);
+    await murmur("import", file, "--bucket", bucket);
+    assert.deepEqual(await exported(bucket), original, bucket);
   }
 });
 

@@ -8,6 +8,7 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
   declare(program, "export", "write all that a bucket has, in lines that import takes back", [
     "murmur export users > users.ndjson",
     "murmur export users --output users.csv.gz --resume",
+    "murmur export users --from-backup /backup/shop --at 2026-12-20 --output users.ndjson",
   ])
     .argument("<bucket>")
     .option(
@@ -22,6 +23,13 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
     )
     .option("--resume", "continue where an earlier run with the same --output ended")
     .option("--after <next>", "for stdout: continue after the position that an earlier run has printed")
+    .addOption(
+      new Option("--from-backup <dir>", "read a folder of murmur backup in place of the cluster").conflicts(
+        "consistency",
+      ),
+    )
+    .option("--at <time>", "with --from-backup: the last backup until this time in UTC (default: the newest)")
+    .option("--force", "with --from-backup: write what is there, although partitions are missing or damaged")
     .addOption(READ_LEVEL())
     .addOption(CONFIG())
     .addOption(NODE())

@@ -37,6 +37,13 @@ export interface Change {
   readonly op: string;
 }
 
+/** A value as it is exported. `type` is that of the bucket or its cells, and `op` is the edit that makes an equal map. */
+export function exportedContent(type: string, put: Put, op: string | undefined): Put | Change {
+  // A counter or set is exported as a change of an empty one: `{"value":5}` becomes `{"add":5}`.
+  if (type === "counter" || type === "set") return { op: put.value.toString().replace('{"value":', '{"add":') };
+  return op === undefined ? put : { op };
+}
+
 /** A record cannot be stored. The message says why. */
 export class InvalidRecord extends Error {}
 

@@ -25,6 +25,8 @@ export interface ExportIdentity {
   readonly cluster: string;
   readonly bucket: string;
   readonly format: string;
+  /** The times of the nodes' backups, or undefined if the running cluster is read. */
+  readonly backup?: string | undefined;
 }
 
 export interface ExportProgress {

@@ -1,13 +1,27 @@
 /**
- * What `murmur backup` and `murmur restore` say about backups of nodes that were made under different layouts.
+ * Which backups of nodes the commands choose, and what they say about those that were made under different layouts.
  */
 import { nodesOf } from "../../core/cluster-log/next-command.js";
 import { type Backup, backupAt, filesOf, type NodeBackup } from "../../server/storage/backup-folder.js";
 import { type MissingRows, newestPart, type Part, readPart } from "../../server/storage/backup-parts.js";
+import { usage } from "../exit.js";
 import { counted, grouped, say } from "../output/terminal.js";
 
 /** The most partitions that a message names. Further ones are only counted; `--json` has them all. */
 const PARTITIONS_NAMED_MAX = 8;
+
+/** `--at` as the beginning of a backup's name. */
+export function timeOf(text: string | undefined): string | undefined {
+  const time = text?.replace(" ", "T").replaceAll(":", "-");
+  if (time === undefined || /^\d{4}(-\d\d(-\d\d(T\d\d(-\d\d(-\d\dZ?)?)?)?)?)?$/.test(time)) return time;
+  throw usage(`--at: expected a time in UTC such as 2026-12-20 or 2026-12-20T13:57, found ${JSON.stringify(text)}`);
+}
+
+/** Counts partitions, and names the first ones. */
+export function partitionsText(partitions: readonly number[]): string {
+  const named = partitions.slice(0, PARTITIONS_NAMED_MAX).join(", ");
+  return `${counted(partitions.length, "partition")} (${named}${partitions.length > PARTITIONS_NAMED_MAX ? ", …" : ""})`;
+}
 
 /** The ids of all nodes that have a backup among these. */
 export function nodesIn(backups: readonly Backup[]): string[] {
@@ -40,9 +54,7 @@ export function missingRowsText(parts: readonly Part[], missing: readonly Missin
   const count = new Set(missing.flatMap(({ partitions }) => partitions)).size;
   const share = `${grouped(count)} of ${counted(layout?.partitions ?? count, "partition")}`;
   const lines = missing.map((each) => {
-    const named = each.partitions.slice(0, PARTITIONS_NAMED_MAX).join(", ");
-    const list = each.partitions.length > PARTITIONS_NAMED_MAX ? `${named}, …` : named;
-    const owned = `${counted(each.partitions.length, "partition")} (${list})`;
+    const owned = partitionsText(each.partitions);
     return `  the backup ${each.time} of ${each.node} is from before that node got the records of ${owned}`;
   });
   const cause = `the backups of the nodes have different layouts, and that of ${node} (${time}) is the newest`;

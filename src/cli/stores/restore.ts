@@ -24,10 +24,10 @@ import { type CopyCounts, withBackup } from "../../server/storage/backup-rows.js
 import { restoreAll } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
 import { nodesNamed, sayDamage, withRemedy } from "./backup.js";
-import { missingRowsText, nodesIn, partsAt, restoredMembers } from "./backup-fit.js";
+import { missingRowsText, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
 import { halfTransactionRisk } from "./backup-hold.js";
 import { keepRevocations, type RestoredTokens, sayTokens } from "./restore-tokens.js";
 
@@ -243,13 +243,6 @@ function absentMembers(storage: Pick<Storage, "durable">, config: ClusterConfig)
   const absent = members.filter((id) => !config.nodes.some((node) => node.id === id));
   if (absent.length === 0) return undefined;
   return `its members were ${members.join(", ")}; give ${absent.join(", ")} a line in the file too`;
-}
-
-/** `--at` as the beginning of a backup's name. */
-function timeOf(text: string | undefined): string | undefined {
-  const time = text?.replace(" ", "T").replaceAll(":", "-");
-  if (time === undefined || /^\d{4}(-\d\d(-\d\d(T\d\d(-\d\d(-\d\dZ?)?)?)?)?)?$/.test(time)) return time;
-  throw usage(`--at: expected a time in UTC such as 2026-12-20 or 2026-12-20T13:57, found ${JSON.stringify(text)}`);
 }
 
 function failure(sentence: string): CommandFailure {

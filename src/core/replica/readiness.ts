@@ -21,7 +21,7 @@
 import { clearBit, copyOf, hasBit, MalformedBytes, NO_BYTES, Reader, setBit, Writer } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
 import type { Actor } from "../crdt/stamp.js";
-import type { Cancel, NodeId, World, Write } from "../ports.js";
+import type { Cancel, NodeId, Storage, World, Write } from "../ports.js";
 import { ownersIn } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
 import { layoutForReads, PHASES, type Topology } from "../ring/topology.js";
@@ -427,9 +427,14 @@ export function isReadyIn(bitmaps: readonly Uint8Array[] | undefined, placement:
   return bitmaps !== undefined && (bitmaps.length === 0 || hasBit(bitmaps[placement] ?? NO_BYTES, partition));
 }
 
+/** The partitions in which a store was last ready, as one bitmap per placement. It is for backups, which have no actor. */
+export function lastReadyIn(storage: Pick<Storage, "durable">): readonly Uint8Array[] {
+  return readRecord(readOwnRecord(storage, READINESS_KEY), "any")?.granted ?? [];
+}
+
 function readRecord(
   bytes: Uint8Array | undefined,
-  actor: Actor,
+  actor: Actor | "any",
 ): { granted: Uint8Array[]; change: Change } | undefined {
   if (bytes === undefined) return undefined;
   const reader = new Reader(bytes);
@@ -437,7 +442,7 @@ function readRecord(
     throw new MalformedBytes(
       "the stored record of ready partitions has an unknown format: another version may have written it",
     );
-  if (reader.u64() !== actor) return undefined;
+  if (reader.u64() !== actor && actor !== "any") return undefined;
   const granted = Array.from({ length: reader.u8() }, () => copyOf(reader.long()));
   if (reader.remaining === 0) return { granted, change: changeTo(0) };
   const version = reader.u32();

@@ -194,8 +194,13 @@ export class NewBackup {
 
 /** The name of a new backup. It is later than the last one, even in the same second or after a clock was set back. */
 function nameAfter(last: string | undefined, nowMs: number): string {
-  const lastMs = last === undefined ? 0 : Date.parse(last.replace(/T(\d\d)-(\d\d)-/, "T$1:$2:"));
+  const lastMs = last === undefined ? 0 : msOfTime(last);
   return new Date(Math.max(nowMs, lastMs + 1000)).toISOString().replace(/\.\d+/, "").replaceAll(":", "-");
+}
+
+/** The time of a backup in milliseconds since 1970. */
+export function msOfTime(time: string): number {
+  return Date.parse(time.replace(/T(\d\d)-(\d\d)-/, "T$1:$2:"));
 }
 
 /** The newest backup of a node up to `at`. */

@@ -93,7 +93,7 @@ export function missingRowsOf(parts: readonly Part[]): MissingRows[] {
  * Whether a cluster with this state refuses the restored folder, because it is from before a removal, or from an
  * abandoned cluster log.
  */
-function isRefused({ node, record }: Part, { departures, topology }: ClusterState): boolean {
+export function isRefused({ node, record }: Part, { departures, topology }: ClusterState): boolean {
   const step = record?.state.topology.step ?? 0;
   const departure = Object.hasOwn(departures, node) ? departures[node] : undefined;
   return step > topology.step || isBarred(departure, { step, bornStep: record?.bornStep ?? FIRST_STEP });

@@ -16,7 +16,7 @@
  * are restored as records: only a majority of the owners can tell whether their state was decided (core/replica/acceptor.ts).
  */
 import { type Row, type Storage, StorageDamage } from "../../core/ports.js";
-import { bucketOfRow, isSoundRecord, keyOfRow, ownKey, SPACE } from "../../core/replica/rows.js";
+import { bucketOfRow, isSoundRecord, keyOfRow, ownKey, positionAfter, SPACE } from "../../core/replica/rows.js";
 import { readSlice } from "../../core/replica/slice.js";
 import { asBuffer, compareBytes, equalBytes } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
@@ -51,6 +51,8 @@ interface Gap {
 }
 
 const STEP = { rowsMax: 512, bytesMax: 1024 * 1024 };
+/** The chains of several nodes are read side by side in shorter steps. */
+const SHORT_STEP_BYTES = 64 * 1024;
 const DAMAGED_LISTED_MAX = 100;
 /**
  * The page cache of each file is small: there may be dozens of files, and each is read once from its start to its end.
@@ -150,6 +152,42 @@ export function withBackup<Result>(
       },
     });
   });
+}
+
+/** The open files of a node's backup, for a reader that takes its time. */
+export class OpenChain {
+  private readonly readers: Connection[] = [];
+  private readonly tables: readonly Table[];
+
+  constructor(files: readonly string[]) {
+    try {
+      for (const file of files) this.readers.push(openReader(file));
+      this.tables = this.readers.map((reader) => new Table(reader));
+      for (const table of this.tables) table.open();
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  /** The records with `from` <= key < `to`. Throws StorageDamage, since an older file must not fill a newer one's gap. */
+  records(from: Uint8Array, to: Uint8Array): Generator<Row> {
+    return newest(this.tables.map((table) => rowsBetween(table, from, to)));
+  }
+
+  close(): void {
+    for (const reader of this.readers) reader.close();
+  }
+}
+
+function* rowsBetween(table: Table, from: Uint8Array, to: Uint8Array): Generator<Row> {
+  for (let next = from; ; ) {
+    const rows = table.scan(next, to, STEP.rowsMax, SHORT_STEP_BYTES);
+    const last = rows.at(-1);
+    if (last === undefined) return;
+    yield* rows;
+    next = positionAfter(last.key);
+  }
 }
 
 function withReaders<Result>(files: readonly string[], use: (readers: readonly Connection[]) => Result): Result {

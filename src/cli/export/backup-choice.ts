@@ -1,0 +1,96 @@
+/**
+ * Which backups of nodes `murmur export --from-backup` reads, and what it says about them before its first line.
+ */
+import { existsSync } from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import {
+  type Backup,
+  backupAt,
+  backupsIn,
+  filesOf,
+  isUpTo,
+  type NodeBackup,
+} from "../../server/storage/backup-folder.js";
+import type { Coverage } from "../../server/storage/merged-backup/coverage.js";
+import { OpenPart } from "../../server/storage/merged-backup/part.js";
+import { CommandFailure, EXIT, usage } from "../exit.js";
+import { commandLine, counted, grouped, say, shellWord } from "../output/terminal.js";
+import { nodesIn, partitionsText } from "../stores/backup-fit.js";
+
+/** The most groups of owners that a message lists. */
+const GROUPS_NAMED_MAX = 10;
+
+/** The backups up to `at`, of which there is at least one. */
+export function backupsUpTo(dir: string, at: string | undefined): Backup[] {
+  if (existsSync(join(dir, "backup.json"))) {
+    const words = `--from-backup ${shellWord(dirname(resolve(dir)))} --at ${shellWord(basename(resolve(dir)))}`;
+    throw usage(`${dir} is one backup, which may need the earlier ones beside it: write ${words}`);
+  }
+  const all = backupsIn(dir);
+  const backups = all.filter((backup) => isUpTo(backup, at));
+  if (backups.length > 0) return backups;
+  const rest =
+    all.length === 0
+      ? ": name the folder that murmur backup has written"
+      : ` until ${at}: ${commandLine("backup", [dir], { list: true })} shows them all`;
+  throw new CommandFailure(EXIT.failure, `${dir} has no backup${rest}`);
+}
+
+/** Opens the newest part of each node. One that cannot be read is left out, since the others may cover its partitions. */
+export function openParts(dir: string, backups: readonly Backup[]): OpenPart[] {
+  return nodesIn(backups).flatMap((node) => {
+    const { time, nodes } = backupAt(backups, node, undefined) as Backup;
+    const backup = nodes[node] as NodeBackup;
+    const name = `the backup ${time} of ${node}`;
+    if (backup.damaged > 0) say(`warning: ${name} lacks ${counted(backup.damaged, "damaged record")} of its store`);
+    try {
+      return new OpenPart(node, time, filesOf(dir, node, backup));
+    } catch (error) {
+      say(`warning: ${name} is left out: ${(error as Error).message}`);
+      return [];
+    }
+  });
+}
+
+/** The times of the members' parts, each with its nodes, the oldest first. */
+export function timesOf({ members }: Coverage): string[] {
+  const nodesAt = (time: string) => members.flatMap(({ part }) => (part.time === time ? part.node : []));
+  return [...new Set(members.map(({ part }) => part.time))]
+    .sort()
+    .map((time) => `${time} of ${nodesAt(time).join(", ")}`);
+}
+
+/** Tells `onLoss` of the partitions that no part covers, and warns of those that lack some of their replicas. */
+export function checkCoverage(coverage: Coverage, placement: number, onLoss: (sentence: string) => void): void {
+  const uncovered = new Map<string, number[]>();
+  const absent = new Set<string>();
+  const thin: number[] = [];
+  for (let partition = 0; partition < coverage.partitions; partition++) {
+    const { owners, whole } = coverage.of(placement, partition);
+    const lacking = owners.filter((node) => !whole.some(({ part }) => part.node === node)).sort();
+    if (whole.length === 0) {
+      const reasons = lacking.map((node) => reasonFor(coverage, node)).join("; ");
+      if (!uncovered.has(reasons)) uncovered.set(reasons, []);
+      uncovered.get(reasons)?.push(partition);
+    } else if (lacking.length > 0) {
+      thin.push(partition);
+      for (const node of lacking) absent.add(node);
+    }
+  }
+  if (uncovered.size > 0) {
+    const share = `${grouped([...uncovered.values()].flat().length)} of ${counted(coverage.partitions, "partition")}`;
+    const lines = [...uncovered].map(([reasons, partitions]) => `  ${partitionsText(partitions)}: ${reasons}`);
+    if (lines.length > GROUPS_NAMED_MAX) lines.splice(GROUPS_NAMED_MAX, lines.length, "  …");
+    onLoss([`the backup does not cover ${share}:`, ...lines].join("\n"));
+  }
+  if (thin.length === 0) return;
+  const reasons = [...absent].sort().map((node) => reasonFor(coverage, node));
+  say(
+    `warning: in ${partitionsText(thin)} the export lacks writes that only these replicas had: ${reasons.join("; ")}`,
+  );
+}
+
+function reasonFor({ members }: Coverage, node: string): string {
+  const time = members.find(({ part }) => part.node === node)?.part.time;
+  return time === undefined ? `${node} has no usable backup` : `${node} had not got their records at ${time}`;
+}

@@ -1,0 +1,194 @@
+/**
+ * A backup as the source of an export. It needs no node and no cluster file, and opens the backup's files only to read.
+ */
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { agreed } from "../../core/crdt/agreed.js";
+import { editJson, type Fields } from "../../core/crdt/map-fields.js";
+import {
+  bucketOfRow,
+  isRow,
+  keyOfRow,
+  partitionBounds,
+  partitionOfRow,
+  placementOfRow,
+  positionAfter,
+  sortOfRow,
+} from "../../core/replica/rows.js";
+import type { Backup } from "../../server/storage/backup-folder.js";
+import { type BackedUpBucket, bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
+import { Coverage } from "../../server/storage/merged-backup/coverage.js";
+import { type MergedRow, MergedRows } from "../../server/storage/merged-backup/merged-rows.js";
+import type { OpenPart } from "../../server/storage/merged-backup/part.js";
+import { asBuffer, MalformedBytes, textOf } from "../../util/bytes.js";
+import { nearestName } from "../../util/text.js";
+import { CommandFailure, EXIT, usage } from "../exit.js";
+import { counted, say } from "../output/terminal.js";
+import { withRemedy } from "../stores/backup.js";
+import { partitionsText, timeOf } from "../stores/backup-fit.js";
+import { halfTransactionRisk } from "../stores/backup-hold.js";
+import { backupsUpTo, checkCoverage, openParts, timesOf } from "./backup-choice.js";
+import { exportedContent, type Write } from "./exported.js";
+import type { ExportSource, PageEnd } from "./source.js";
+
+interface BackupOptions {
+  readonly at?: string;
+  readonly force?: boolean;
+  readonly output?: string;
+}
+
+/** A page ends after so many bytes of keys and values. */
+const PAGE_BYTES = 256 * 1024;
+/** It also ends after this time, so that a small bucket in a large backup shows progress and can be stopped. */
+const PAGE_MS = 200;
+
+export function backupSource(name: string, dir: string, { at, force = false, output }: BackupOptions): ExportSource {
+  const until = timeOf(at);
+  if (output !== undefined && existsSync(join(dirname(output), "backup.json"))) {
+    throw usage(`--output: ${output} lies inside a backup, which must not change; name another folder`);
+  }
+  const backups = withRemedy(dir, () => backupsUpTo(dir, until));
+  const parts = openParts(dir, backups);
+  try {
+    return withRemedy(dir, () => new BackupSource(name, backups, parts, force ? warnOfLoss : refuseLoss));
+  } catch (error) {
+    for (const part of parts) part.close();
+    throw error;
+  }
+}
+
+function warnOfLoss(sentence: string): void {
+  say(`warning: ${sentence}`);
+}
+
+function refuseLoss(sentence: string): never {
+  const remedy =
+    "copy the backups of all hosts into the folder, or choose another time with --at; --force exports what is there";
+  throw new CommandFailure(EXIT.failure, `${sentence}\n${remedy}`);
+}
+
+class BackupSource implements ExportSource {
+  readonly cluster: string;
+  readonly backup: string;
+  readonly type: string;
+  private readonly partitions: number;
+  private readonly bucket: BackedUpBucket;
+  private readonly rows: MergedRows;
+  private expired = 0;
+
+  constructor(
+    private readonly name: string,
+    backups: readonly Backup[],
+    private readonly parts: readonly OpenPart[],
+    onLoss: (sentence: string) => void,
+  ) {
+    const coverage = new Coverage(parts);
+    const times = timesOf(coverage);
+    this.cluster = (backups.at(-1) as Backup).cluster;
+    this.backup = times.join(" and ");
+    this.partitions = coverage.partitions;
+    say(`reading the backup ${this.backup}`);
+    if (times.length > 1) say("a key that was changed or deleted between these times may have its earlier value");
+    this.bucket =
+      bucketInBackup(
+        name,
+        coverage.state,
+        parts.flatMap(({ buckets }) => buckets),
+      ) ?? this.refuseName();
+    this.type = this.bucket.lattice.name;
+    checkCoverage(coverage, this.bucket.placement, onLoss);
+    const risk = halfTransactionRisk(
+      coverage.members.map(({ part }) => part),
+      backups,
+    );
+    if (risk !== undefined && this.type === agreed.name)
+      say(`warning: the export may have half a transaction: ${risk}`);
+    this.rows = new MergedRows(coverage, this.bucket, onLoss);
+  }
+
+  async *read(after: string | undefined): AsyncGenerator<Write | PageEnd> {
+    try {
+      yield* this.pagesBehind(after === undefined ? undefined : this.rowOfPosition(after));
+    } catch (error) {
+      if (!(error instanceof MalformedBytes)) throw error;
+      const remedy = "use the version of MurmurDB that made the backup";
+      throw new CommandFailure(EXIT.failure, `a record of ${this.name} cannot be read (${error.message}): ${remedy}`);
+    }
+  }
+
+  sayFindings(records: number): void {
+    for (const [{ part }, partitions] of this.rows.damaged) {
+      say(
+        `warning: the backup ${part.time} of ${part.node} is damaged in ${partitionsText([...partitions])}; writes that only it had may be missing`,
+      );
+    }
+    if (this.expired > 0) say(`left out: ${counted(this.expired, "record")} that expired after the backup`);
+    else if (records === 0) say(`${this.name} was empty at that time; --at chooses an earlier backup`);
+  }
+
+  close(): void {
+    for (const part of this.parts) part.close();
+  }
+
+  private async *pagesBehind(begin: Uint8Array | undefined): AsyncGenerator<Write | PageEnd> {
+    const { partitions } = this;
+    let last = begin;
+    let bytes = 0;
+    let beganMs = performance.now();
+    async function endPage(partition: number): Promise<PageEnd> {
+      // The files are read synchronously, so signals and the progress line get their turn only here.
+      await nextTurn();
+      bytes = 0;
+      beganMs = performance.now();
+      return { after: last && asBuffer(last).toString("base64url"), share: partition / partitions };
+    }
+    const first = begin === undefined ? 0 : partitionOfRow(begin, partitions);
+    for (let partition = first; partition < partitions; partition++) {
+      const { from, to } = partitionBounds(this.bucket.placement, partitions, partition);
+      for (const merged of this.rows.between(begin && partition === first ? positionAfter(begin) : from, to)) {
+        last = merged.row;
+        bytes += last.length;
+        for (const write of this.writesOf(merged)) {
+          bytes += "op" in write.content ? write.content.op.length : write.content.value.length;
+          yield write;
+        }
+        if (bytes >= PAGE_BYTES) yield await endPage(partition);
+      }
+      if (performance.now() - beganMs >= PAGE_MS) yield await endPage(partition + 1);
+    }
+    if (last === undefined && !this.bucket.isKnown) this.refuseName();
+  }
+
+  private writesOf({ row, state }: MergedRow): Write[] {
+    const { lattice } = this.bucket;
+    const { contents } = lattice.view(state, Date.now());
+    if (contents.length === 0) this.expired += lattice.view(state, this.rows.timeMs).contents.length;
+    const key = textOf(keyOfRow(row));
+    const key64 = key === undefined ? asBuffer(keyOfRow(row)).toString("base64url") : undefined;
+    const sort = textOf(sortOfRow(row)) || undefined;
+    return contents.map(({ value, contentType, expiresAtMs, fields }) => {
+      const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
+      const op = fields === undefined ? undefined : editJson(fields as Fields);
+      const content = exportedContent(this.type, { value: asBuffer(value), contentType, expiresAt }, op);
+      return { key: key ?? "", key64, sort, content };
+    });
+  }
+
+  private rowOfPosition(after: string): Uint8Array {
+    const row = Buffer.from(after, "base64url");
+    const { storedName, placement } = this.bucket;
+    if (isRow(row) && bucketOfRow(row) === storedName && placementOfRow(row) === placement) return row;
+    throw usage("--after is not a position that an export of this bucket from a backup has printed");
+  }
+
+  private refuseName(): never {
+    const nearest = nearestName(
+      this.name,
+      this.parts.flatMap(({ buckets }) => buckets.map(({ bucket }) => bucket)),
+    );
+    const remedy =
+      nearest === undefined || nearest === this.name ? "--at chooses another backup" : `did you mean ${nearest}?`;
+    throw new CommandFailure(EXIT.failure, `the backup has no bucket ${this.name}; ${remedy}`);
+  }
+}

@@ -1,0 +1,184 @@
+/**
+ * The running cluster as the source of an export.
+ *
+ * Keys come page by page in the order of their tokens, so an export can continue after any page, and within a wide
+ * row after any page of its cells. It is not a snapshot: each key is read when its page comes, and a key that is
+ * deleted before that is missing.
+ */
+import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import { utf8 } from "../../util/bytes.js";
+import { tokenOf } from "../../util/hash.js";
+import { partitionPath } from "../../util/network.js";
+import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
+import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
+import { type KeyPage, PatientRequests } from "../connection/patient-requests.js";
+import { CommandFailure, EXIT } from "../exit.js";
+import { shown } from "../output/terminal.js";
+import { exportedContent, type Write } from "./exported.js";
+import { keysFrom, type NextCell, positionOfText, textOfPosition } from "./position.js";
+import type { ExportSource, PageEnd } from "./source.js";
+
+/** How many keys of a row bucket are listed at the same time. */
+const ROWS_AT_ONCE = 16;
+
+export async function clusterSource(
+  bucket: string,
+  options: ClusterOptions & { readonly consistency?: string },
+): Promise<ExportSource> {
+  const cluster = await openCluster(options);
+  const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
+  const settings = bucketSettingsIn(status, bucket);
+  const reader = new BucketReader(cluster, bucket, settings, options.consistency);
+  return {
+    cluster: status.cluster,
+    type: settings.type,
+    read: (after) => pagesOf(reader, after),
+    sayFindings: async (records) => {
+      if (records === 0) await sayIfUnknown(bucket, options);
+    },
+  };
+}
+
+async function* pagesOf(reader: BucketReader, after: string | undefined): AsyncGenerator<Write | PageEnd> {
+  let position = positionOfText(after);
+  let share = 0;
+  let page = reader.keys(position.page);
+  for (;;) {
+    const { keys: listed, keys64 = [], next } = await page;
+    const keys = keysFrom(listed, position.cell);
+    // The next page is requested while the values of this one are read. If it fails, the error is thrown in the next
+    // round.
+    if (next !== null) page = reader.keys(next);
+    page.catch(() => {});
+    for await (const item of reader.writes(keys, keys64, position.cell)) {
+      if ("nextCell" in item) yield { after: textOfPosition({ page: position.page, cell: item.nextCell }), share };
+      else yield item;
+    }
+    const last = keys.at(-1);
+    if (last !== undefined) share = shareBefore(last);
+    if (next === null) break;
+    // A page may be shorter than in the earlier run, and end before the cell at which that run has stopped.
+    position = { page: next, cell: last === undefined ? position.cell : undefined };
+    yield { after: textOfPosition(position), share };
+  }
+}
+
+/** The share of all keys that comes before this one. It is an estimate, because tokens are spread evenly. */
+function shareBefore(key: string): number {
+  return Number(BigInt.asUintN(64, tokenOf(utf8(key)) + 2n ** 63n)) / 2 ** 64;
+}
+
+interface Address {
+  readonly bucket: string;
+  /** The key if it is text. Otherwise `key64` has it. */
+  readonly key?: string;
+  readonly key64?: string;
+  readonly sort?: string;
+}
+
+interface Value {
+  readonly value: string;
+  readonly contentType: string;
+  readonly expiresAt?: string;
+  readonly op?: string;
+}
+
+interface ReadResult extends Partial<Value> {
+  readonly status: number;
+  readonly siblings?: readonly Value[];
+  readonly code?: string;
+  readonly detail?: string;
+}
+
+/** Reads a bucket page by page. */
+class BucketReader {
+  private readonly requests: PatientRequests;
+  private readonly hasCells: boolean;
+  private readonly type: string;
+
+  constructor(
+    cluster: Cluster,
+    private readonly bucket: string,
+    { type, cells }: ClusterStatus["defaults"],
+    private readonly level: string | undefined,
+  ) {
+    this.requests = new PatientRequests(cluster);
+    this.hasCells = type === "row";
+    this.type = this.hasCells ? (cells ?? "") : type;
+  }
+
+  keys(after: string | undefined): Promise<KeyPage> {
+    return this.requests.keys(this.bucket, after, this.level);
+  }
+
+  /** The writes of these keys, without those before the cell `begin`. Between two pages of a row it names the next cell. */
+  async *writes(
+    keys: readonly string[],
+    keys64: readonly string[],
+    begin: NextCell | undefined,
+  ): AsyncGenerator<Write | { readonly nextCell: NextCell }> {
+    const { bucket } = this;
+    yield* this.read(keys64.map((key64) => ({ bucket, key64 })));
+    if (!this.hasCells) yield* this.read(keys.map((key) => ({ bucket, key })));
+    for (let first = 0; first < keys.length && this.hasCells; first += ROWS_AT_ONCE) {
+      const some = keys.slice(first, first + ROWS_AT_ONCE);
+      const pages = await Promise.all(some.map((key) => this.cells(key, key === begin?.key ? begin.sort : undefined)));
+      for (const [index, key] of some.entries()) {
+        let page = pages[index] as Awaited<ReturnType<BucketReader["cells"]>>;
+        for (;;) {
+          yield* this.read(page.cells.map(({ sort }) => ({ bucket, key, sort })));
+          if (page.next === null) break;
+          yield { nextCell: { key, sort: page.next } };
+          page = await this.cells(key, page.next);
+        }
+      }
+    }
+  }
+
+  private cells(key: string, from: string | undefined) {
+    const path = partitionPath(this.bucket, key);
+    const request = (limit: string) => ({ method: "GET", path, query: { limit, from, r: this.level } }) as const;
+    return this.requests.ask<{ cells: readonly { sort: string }[]; next: string | null }>(request, "rangeItemsMax");
+  }
+
+  private async *read(addresses: readonly Address[]): AsyncGenerator<Write> {
+    let left = addresses;
+    while (left.length > 0) {
+      const body = (reads: readonly Address[]) =>
+        Buffer.from(JSON.stringify({ reads, r: this.level, merge: "never", details: true }));
+      const { results } = await this.requests.ask<{ results: readonly ReadResult[] }>(
+        (limit) => ({
+          method: "POST",
+          path: "/v1/batch",
+          isRepeatable: true,
+          headers: { "Content-Type": "application/json" },
+          body: body(left.slice(0, Number(limit))),
+        }),
+        "batchItemsMax",
+      );
+      const again: Address[] = [];
+      for (const [index, result] of results.entries()) {
+        const address = left[index] as Address;
+        // Values that did not fit into the answer, and keys whose owners were too slow, are read with the next ones.
+        if (result.status === 413 || result.status >= 500) again.push(address);
+        else yield* writesOf(address, result, this.type);
+      }
+      if (again.length === results.length) {
+        const { code, detail } = results[0] as ReadResult;
+        throw new CommandFailure(EXIT.levelNotMet, `${code}: ${detail}`);
+      }
+      left = [...again, ...left.slice(results.length)];
+    }
+  }
+}
+
+function* writesOf({ key = "", key64, sort }: Address, result: ReadResult, type: string): Generator<Write> {
+  if (result.status === 404) return;
+  if (result.status >= 400)
+    throw new CommandFailure(EXIT.failure, `${shown(key64 ?? key)}: ${result.code}: ${result.detail}`);
+  const values = result.status === 300 ? (result.siblings ?? []) : [result as Value];
+  for (const { value, contentType, expiresAt, op } of values) {
+    const put = { value: Buffer.from(value, "base64"), contentType, expiresAt };
+    yield { key, key64, sort, content: exportedContent(type, put, op) };
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * What a bucket's name meant at the time of a backup. Neither today's cluster nor its file is asked, because the name may
+ * have another meaning there.
+ */
+import type { ClusterState } from "../../../core/cluster-log/state.js";
+import { latticeNameOf } from "../../../core/config/cluster.js";
+import { type AnyLattice, CLEARABLE_CELLS, latticeNamed, ROW } from "../../../core/crdt/registry.js";
+import type { StoredBucket } from "../../../core/replica/stored-buckets.js";
+import { BackupError } from "../backup-folder.js";
+
+export interface BackedUpBucket {
+  /** The name in the addresses of its rows. */
+  readonly storedName: string;
+  readonly placement: number;
+  readonly lattice: AnyLattice;
+  /** False if the backup does not mention the name, so that the bucket has the defaults and probably no rows. */
+  readonly isKnown: boolean;
+}
+
+/**
+ * Finds a bucket by the backup's cluster log, and by what its stores have noted with their first rows. The notes come first:
+ * old backups have no log, and a file may have given an empty bucket another type than the log has.
+ */
+export function bucketInBackup(
+  name: string,
+  state: ClusterState | undefined,
+  noted: readonly StoredBucket[],
+): BackedUpBucket | undefined {
+  const storedName = name;
+  const note = noted.find(({ bucket }) => bucket === storedName);
+  if (note !== undefined)
+    return { storedName, placement: note.placement, lattice: latticeOf(note.type), isKnown: true };
+  const declared = state?.buckets.get(name);
+  const logged = declared ?? state?.buckets.get("");
+  if (logged === undefined) return undefined;
+  const { placement, settings } = logged;
+  const lattice = latticeOf(`${settings.type === ROW ? OF_CELLS : ""}${latticeNameOf(settings)}`);
+  return { storedName, placement, lattice, isKnown: declared !== undefined };
+}
+
+const OF_CELLS = `${ROW} of `;
+
+function latticeOf(type: string): AnyLattice {
+  const lattice = type === OF_CELLS + CLEARABLE_CELLS.name ? CLEARABLE_CELLS : latticeNamed(type.replace(OF_CELLS, ""));
+  if (lattice !== undefined) return lattice;
+  throw new BackupError(`the bucket has the type ${type}, which only a newer version of MurmurDB knows: use that one`);
+}

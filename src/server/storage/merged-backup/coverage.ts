@@ -1,0 +1,64 @@
+/**
+ * Which parts of a backup have the rows of a partition.
+ *
+ * The newest topology among the parts names the owners, as after a restore. The parts of former owners are left out: they
+ * may have values whose tombstones the others have collected since.
+ */
+import type { ClusterState } from "../../../core/cluster-log/state.js";
+import type { NodeId } from "../../../core/ports.js";
+import { type Layout, ownersIn } from "../../../core/ring/layout.js";
+import { firstTopology, layoutForReads, PHASES, type Topology } from "../../../core/ring/topology.js";
+import { BackupError } from "../backup-folder.js";
+import { isRefused, newestPart, type Part } from "../backup-parts.js";
+import type { OpenPart } from "./part.js";
+
+export interface Cover {
+  /** The nodes that answered reads. */
+  readonly owners: readonly NodeId[];
+  /** The parts that have all that a replica has. Without one the partition is not covered. */
+  readonly whole: readonly OpenPart[];
+  /** The parts whose rows are merged. An owner that was rebuilding is among them, since it took writes. */
+  readonly merged: readonly OpenPart[];
+}
+
+export class Coverage {
+  readonly state: ClusterState | undefined;
+  readonly partitions: number;
+  /** The parts of the nodes that were members. */
+  readonly members: readonly OpenPart[];
+  private readonly topology: Topology;
+
+  constructor(private readonly all: readonly OpenPart[]) {
+    const parts = all.map(({ part }) => part);
+    const state = newestPart(parts)?.record.state;
+    const topology = state?.topology ?? parts.map(topologyOf).find((each) => each !== undefined);
+    if (topology === undefined)
+      throw new BackupError("no node's backup has a layout that can be read: choose an earlier one with --at");
+    this.state = state;
+    this.topology = topology;
+    this.partitions = topology.old.partitions;
+    const ids = [...topology.old.members, ...(topology.new?.members ?? [])].map(({ id }) => id);
+    this.members = all.filter(
+      ({ part }) => ids.includes(part.node) && !(state !== undefined && isRefused(part, state)),
+    );
+  }
+
+  of(placement: number, partition: number): Cover {
+    const owns = (node: NodeId, layout: Layout | undefined) =>
+      layout !== undefined && ownersIn(layout, placement, partition).includes(node);
+    const takesWrites = (node: NodeId, topology: Topology | undefined) =>
+      topology !== undefined && PHASES[topology.phase].writes.some((side) => owns(node, topology[side]));
+    const current = this.members.filter(
+      ({ part }) => takesWrites(part.node, this.topology) && takesWrites(part.node, topologyOf(part)),
+    );
+    const whole = current.filter((each) => each.wasReady(placement, partition));
+    const merged = current.filter((each) => whole.includes(each) || owns(each.part.node, each.part.layout));
+    const owners = ownersIn(layoutForReads(this.topology), placement, partition);
+    // Whoever insists on a partition that is not covered gets all that is left of it.
+    return { owners, whole, merged: whole.length === 0 ? this.all : merged };
+  }
+}
+
+function topologyOf({ record, layout }: Part): Topology | undefined {
+  return record?.state.topology ?? (layout && firstTopology(layout));
+}

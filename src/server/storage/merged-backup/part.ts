@@ -1,0 +1,129 @@
+/**
+ * The backup of one node, opened to read states from it. A state may lie in three places: in a row, in a record of
+ * agreement, which has an acknowledged change before any row has it, and in a hint, which alone has a write at ANY.
+ */
+import { type NodeId, StorageDamage } from "../../../core/ports.js";
+import { acceptedStateIn, agreementKeyOf, rowOfAgreementKey } from "../../../core/replica/acceptor.js";
+import { hintKey, hintOfRecord, partsOfHintKey } from "../../../core/replica/hint-index.js";
+import { lastReadyIn } from "../../../core/replica/readiness.js";
+import {
+  ALL_ROWS,
+  bucketOfRow,
+  isSoundRecord,
+  positionAfter,
+  SPACE,
+  stateOfRecord,
+} from "../../../core/replica/rows.js";
+import { type StoredBucket, storedBuckets } from "../../../core/replica/stored-buckets.js";
+import { hasBit, NO_BYTES } from "../../../util/bytes.js";
+import { type Part, readPart } from "../backup-parts.js";
+import { OpenChain, withBackup } from "../backup-rows.js";
+
+/** The rows of one bucket with `from` <= row < `to`. They lie in one partition. */
+export interface Span {
+  readonly bucket: string;
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+}
+
+/** One encoded state of a row. */
+export interface Copy {
+  readonly row: Uint8Array;
+  readonly state: Uint8Array;
+}
+
+/** How one of the three places stores the state of a row. */
+interface Place {
+  keyOf(row: Uint8Array): Uint8Array;
+  rowOf(key: Uint8Array): Uint8Array;
+  stateOf(key: Uint8Array, record: Uint8Array): Uint8Array | undefined;
+}
+
+const ROWS: Place = { keyOf: (row) => row, rowOf: (key) => key, stateOf: stateOfRecord };
+const AGREEMENTS: Place = {
+  keyOf: agreementKeyOf,
+  rowOf: rowOfAgreementKey,
+  stateOf: (key, record) => acceptedStateIn(stateOfRecord(key, record)),
+};
+
+export class OpenPart {
+  readonly part: Part;
+  readonly buckets: readonly StoredBucket[];
+  private readonly ready: readonly Uint8Array[];
+  private readonly chain: OpenChain;
+  private readonly hintTargets: NodeId[] = [];
+
+  constructor(node: NodeId, time: string, files: readonly string[]) {
+    this.part = readPart(node, time, files);
+    this.buckets = withBackup(files, storedBuckets);
+    this.ready = withBackup(files, lastReadyIn);
+    this.chain = new OpenChain(files);
+    try {
+      this.findHintTargets();
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  wasReady(placement: number, partition: number): boolean {
+    return hasBit(this.ready[placement] ?? NO_BYTES, partition);
+  }
+
+  /** What the node had as a replica. Each sequence is in the order of the rows. */
+  ownCopies(span: Span, onDamage: () => void): Generator<Copy>[] {
+    return [ROWS, AGREEMENTS].map((place) => this.copies(place, span, onDamage));
+  }
+
+  /** What the node kept for others since the given time. */
+  hintedCopies(span: Span, sinceMs: number, onDamage: () => void): Generator<Copy>[] {
+    const rowOf = (key: Uint8Array) => partsOfHintKey(key).row;
+    const stateOf = (key: Uint8Array, record: Uint8Array) => {
+      const { createdAtUs, state } = hintOfRecord(key, record);
+      return createdAtUs < sinceMs * 1000 ? undefined : state;
+    };
+    return this.hintTargets.map((target) =>
+      this.copies({ keyOf: (row) => hintKey(target, row), rowOf, stateOf }, span, onDamage),
+    );
+  }
+
+  close(): void {
+    this.chain.close();
+  }
+
+  /** A damaged record costs only itself. A page that SQLite cannot read ends the sequence. */
+  private *copies({ keyOf, rowOf, stateOf }: Place, span: Span, onDamage: () => void): Generator<Copy> {
+    const noteDamage = (error: unknown) => {
+      if (!(error instanceof StorageDamage)) throw error;
+      onDamage();
+    };
+    try {
+      for (const { key, value } of this.chain.records(keyOf(span.from), keyOf(span.to))) {
+        const row = rowOf(key);
+        if (bucketOfRow(row) !== span.bucket) continue;
+        try {
+          const state = stateOf(key, value);
+          if (state !== undefined) yield { row, state };
+        } catch (error) {
+          noteDamage(error);
+        }
+      }
+    } catch (error) {
+      noteDamage(error);
+    }
+  }
+
+  private findHintTargets(): void {
+    for (let from: Uint8Array = Uint8Array.of(SPACE.hints); ; ) {
+      const [first] = this.chain.records(from, Uint8Array.of(SPACE.hints + 1));
+      if (first === undefined) return;
+      if (!isSoundRecord(first.key, first.value)) {
+        from = positionAfter(first.key);
+        continue;
+      }
+      const { target } = partsOfHintKey(first.key);
+      this.hintTargets.push(target);
+      from = hintKey(target, ALL_ROWS.to);
+    }
+  }
+}

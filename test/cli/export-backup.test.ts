@@ -1,0 +1,303 @@
+/** `murmur export --from-backup`, on backups of stores whose records the tests write themselves. */
+import assert from "node:assert/strict";
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { firstState } from "../../src/core/cluster-log/founding.js";
+import { putStateRecord } from "../../src/core/cluster-log/records.js";
+import { apply, type ClusterState, type Command } from "../../src/core/cluster-log/state.js";
+import { type Agreed, agreed } from "../../src/core/crdt/agreed.js";
+import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
+import { ClearMark } from "../../src/core/crdt/clear-mark.js";
+import { NO_CHANGES } from "../../src/core/crdt/known-changes.js";
+import type { Op, Put } from "../../src/core/crdt/operation.js";
+import { type AnyLattice, latticeNamed } from "../../src/core/crdt/registry.js";
+import type { Lock } from "../../src/core/crdt/slot.js";
+import { type Stamp, writeStamp } from "../../src/core/crdt/stamp.js";
+import type { Write } from "../../src/core/ports.js";
+import { agreementKeyOf } from "../../src/core/replica/acceptor.js";
+import { READINESS_KEY } from "../../src/core/replica/empty-disk.js";
+import { encodeHint, hintKey } from "../../src/core/replica/hint-index.js";
+import { encodeRow, ownRecord, partitionTokens } from "../../src/core/replica/rows.js";
+import { changeLayout, type Layout } from "../../src/core/ring/layout.js";
+import { firstTopology } from "../../src/core/ring/topology.js";
+import { NewBackup } from "../../src/server/storage/backup-folder.js";
+import { copyChanges } from "../../src/server/storage/backup-rows.js";
+import { writeStore } from "../../src/server/storage/open.js";
+import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
+import { utf8, Writer } from "../../src/util/bytes.js";
+import { configOf } from "../server/http/harness.js";
+import { murmur, type Ran, temporaryFolder } from "./harness.js";
+
+const PARTITIONS = 8;
+const BACKUP_MS = Date.parse("2026-01-01T00:00:00Z");
+const NEXT: Command = { kind: "next", aboveUs: 0 };
+const BUCKETS = {
+  "": {},
+  users: {},
+  visits: { type: "counter" },
+  jobs: { type: "row", cells: "register" },
+  bank: { isAgreed: true },
+  ledger: { isAgreed: true },
+};
+
+function layoutOf(ids: readonly string[], replication: number, previous?: Layout): Layout {
+  const members = ids.map((id) => ({ id, rack: id, datacenter: "dc1", capacity: 1 }));
+  return changeLayout(previous, { partitions: PARTITIONS, members, placements: [{ replication }] }) as Layout;
+}
+
+function founded(layout: Layout): ClusterState {
+  const { defaults } = configOf({});
+  const buckets = Object.entries(BUCKETS).map(
+    ([name, own]) => [name, { settings: { ...defaults, ...own }, placement: 0 }] as const,
+  );
+  return firstState(firstTopology(layout), new Map(buckets), new Map(), { by: "n1", atMs: 0 }, "n1");
+}
+
+function after(state: ClusterState, ...commands: Command[]): ClusterState {
+  return commands.reduce(
+    (before, command) => apply(before, { ...command, after: before.revision, by: "ada", atMs: 0 }) as ClusterState,
+    state,
+  );
+}
+
+const MIRRORED = founded(layoutOf(["n1", "n2"], 2));
+const SPLIT = founded(layoutOf(["n1", "n2"], 1));
+const partitionOf = (node: string): number => SPLIT.topology.old.owners[0]?.findIndex(([id]) => id === node) as number;
+const stampAt = (timeUs: number): Stamp => ({ timeUs, actor: BigInt(100 + timeUs) });
+const put = (text: string, expiresAtMs?: number): Put => ({
+  kind: "put",
+  contentType: "text/plain",
+  value: utf8(text),
+  expiresAtMs,
+});
+const readiness = (bits: number): Write =>
+  ownRecord(READINESS_KEY, new Writer().u8(1).u64(1n).u8(1).long(Uint8Array.of(bits)).finish());
+
+/** The row of `bucket/key` or `bucket/key/sort`. */
+function rowOf(path: string, partition = 0): Uint8Array {
+  const [bucket = "", key = "", sort = ""] = path.split("/");
+  return encodeRow({
+    placement: 0,
+    token: partitionTokens(PARTITIONS, partition).from,
+    bucket,
+    key: utf8(key),
+    sort: utf8(sort),
+  });
+}
+
+function stateOf(timeUs: number, op: Op): Uint8Array {
+  const lattice = latticeNamed(op.kind === "add" ? "counter" : "register") as AnyLattice;
+  return lattice.encode(lattice.mutate(lattice.bottom, { op, stamp: stampAt(timeUs), context: EMPTY_CONTEXT }));
+}
+
+const stored = (path: string, timeUs: number, op: Op, partition = 0): Write =>
+  ownRecord(rowOf(path, partition), stateOf(timeUs, op));
+
+function agreedState(timeUs: number, text: string, more: Partial<Agreed> = {}): Uint8Array {
+  const stamp = stampAt(timeUs);
+  return agreed.encode({ ...put(text), stamp, version: stamp, tombstone: false, fence: 0, known: NO_CHANGES, ...more });
+}
+
+function accepted(path: string, state: Uint8Array): Write {
+  const writer = new Writer().u8(1);
+  writeStamp(writer, stampAt(99));
+  return ownRecord(agreementKeyOf(rowOf(path)), writer.raw(state).finish());
+}
+
+function locked(row: Uint8Array, attemptUs: number, first: Uint8Array, op: Lock["op"] = put("new")): Write {
+  const attempt = stampAt(attemptUs);
+  return ownRecord(
+    row,
+    agreedState(1, "old", { slot: { kind: "lock", attempt, first, since: attempt, patienceMs: 1, op, fence: 0 } }),
+  );
+}
+
+class Backups {
+  private readonly folder = temporaryFolder();
+  readonly dir = join(this.folder, "backups");
+  readonly output = join(this.folder, "out.ndjson");
+
+  /** Backs up nodes that have these records, and are ready unless a record says otherwise. Returns the backup's time. */
+  add(state: ClusterState, stores: Readonly<Record<string, readonly Write[]>>): string {
+    const backup = new NewBackup(this.dir, "shop", BACKUP_MS);
+    for (const [node, records] of Object.entries(stores)) {
+      const store = join(this.folder, `${backup.time}-${node}.db`);
+      writeStore(store, "DELETE", (to) => {
+        for (const { key, value } of [putStateRecord({ state, bornStep: 1 }), readiness(0xff), ...records])
+          to.prepare("REPLACE INTO rows VALUES (?, ?)").run(key, value);
+      });
+      const { chain, earlier, target } = backup.plan(node);
+      backup.add(node, { ...copyChanges(store, () => ({ files: earlier, target })), bytes: 0, chain });
+    }
+    return backup.finish().time;
+  }
+
+  overwrite(time: string, node: string, { key, value }: Write): void {
+    const file = new (loadSqlite())(join(this.dir, time, `${node}.db`));
+    file.prepare("REPLACE INTO rows VALUES (?, ?)").run(key, value);
+    file.close();
+  }
+
+  run(bucket: string, ...words: string[]): Promise<Ran> {
+    return murmur(["export", bucket, "--from-backup", this.dir, ...words]);
+  }
+
+  /** The export in short: `a=1 b/x=2`. */
+  async values(bucket: string, ...words: string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.run(bucket, ...words);
+    assert.equal(code, 0, stderr);
+    return inShort(String(stdout));
+  }
+
+  async failure(bucket: string, ...words: string[]): Promise<string> {
+    const { code, stderr } = await this.run(bucket, ...words);
+    assert.notEqual(code, 0, stderr);
+    return stderr;
+  }
+}
+
+function inShort(text: string): string {
+  const lines = text
+    .split("\n")
+    .filter(Boolean)
+    .map((line) => JSON.parse(line));
+  return lines
+    .map(({ key, sort, value, op }) => `${key}${sort ? `/${sort}` : ""}=${value?.trim() ?? op.add}`)
+    .join(" ");
+}
+
+test("replicas and increments are merged as of the chosen time, and no file changes", async () => {
+  const backups = new Backups();
+  const [a, b, c] = [stored("users/a", 1, put("1")), stored("users/b", 1, put("1")), stored("users/c", 1, put("1"))];
+  const first = backups.add(MIRRORED, { n1: [a, b, c], n2: [stored("users/a", 2, put("2"))] });
+  backups.add(MIRRORED, {
+    n1: [a, b, stored("visits/v", 1, { kind: "add", by: 3 })],
+    n2: [
+      stored("users/b", 2, { kind: "delete" }),
+      stored("visits/v", 2, { kind: "add", by: 4 }),
+      stored("users/z", 1, put("9"), PARTITIONS - 1),
+    ],
+  });
+  const files = () =>
+    readdirSync(backups.dir, { recursive: true }).map((name) => [
+      name,
+      statSync(join(backups.dir, String(name))).mtimeMs,
+    ]);
+  const before = files();
+  assert.equal(await backups.values("users"), "a=1 z=9");
+  assert.equal(await backups.values("users", "--at", first), "a=2 b=1 c=1");
+  assert.equal(await backups.values("visits"), "v=7");
+  assert.match((await backups.run("jobs")).stderr, /jobs was empty at that time/);
+  assert.match(await backups.failure("nothing"), /has no bucket nothing/);
+  assert.match(await backups.failure("users", "--at", "2025"), /no backup until 2025/);
+  assert.match(await backups.failure("users", "--after", "x"), /--after is not a position/);
+  assert.match(await backups.failure("users", "--output", join(backups.dir, first, "n1.db")), /inside a backup/);
+  assert.match(await backups.failure("users", "--from-backup", join(backups.dir, first)), /is one backup.* --at 2026/);
+  assert.match((await murmur(["export", "users", "--at", first])).stderr, /go with --from-backup/);
+  assert.deepEqual(files(), before);
+});
+
+test("recent hints count, but neither old hints nor expired values", async () => {
+  const backups = new Backups();
+  const hint = (target: string, path: string, atMs: number): Write => {
+    const key = hintKey(target, rowOf(path));
+    return { key, value: encodeHint(key, { createdAtUs: atMs * 1000, state: stateOf(1, put("hint")) }) };
+  };
+  backups.add(MIRRORED, {
+    n1: [hint("n2", "users/a", BACKUP_MS), hint("n2", "users/b", 1), hint("n10", "users/c", BACKUP_MS)],
+    n2: [stored("users/d", 1, put("over", BACKUP_MS + 1)), stored("users/e", 1, put("1", Date.parse("2999-01-01")))],
+  });
+  const { stdout, stderr } = await backups.run("users");
+  assert.equal(inShort(String(stdout)), "a=hint c=hint e=1");
+  assert.match(String(stdout), /"expiresAt":"2999-01-01T/);
+  assert.match(stderr, /1 record that expired after the backup/);
+});
+
+test("accepted states and committed transactions count, and other locks do not", async () => {
+  const backups = new Backups();
+  const first = rowOf("ledger/x");
+  const calls = NO_CHANGES.with(
+    { id: new Uint8Array(16), body: new Uint8Array(8), version: stampAt(4), untilMs: 1 },
+    9,
+  );
+  backups.add(MIRRORED, {
+    n1: [
+      ownRecord(rowOf("bank/a"), agreedState(1, "old")),
+      locked(rowOf("bank/b"), 5, first),
+      locked(rowOf("bank/c"), 5, first, { kind: "delete" }),
+      locked(rowOf("bank/d"), 6, first),
+      locked(rowOf("bank/e"), 4, first),
+      locked(rowOf("bank/f"), 5, rowOf("ledger/y")),
+    ],
+    n2: [
+      accepted("bank/a", agreedState(2, "new")),
+      accepted("ledger/x", agreedState(5, "new", { calls, slot: { kind: "record", attempt: stampAt(5), others: [] } })),
+    ],
+  });
+  assert.equal(await backups.values("bank"), "a=new b=new d=old e=new f=old");
+  assert.equal(await backups.values("ledger"), "x=new");
+});
+
+test("partitions without a ready owner's backup are named, and exported only by force", async () => {
+  const backups = new Backups();
+  const [ours, theirs] = [partitionOf("n1"), partitionOf("n2")];
+  backups.add(SPLIT, { n1: [locked(rowOf("bank/a", ours), 5, rowOf("ledger/x", theirs))] });
+  const place = new RegExp(`not cover 4 of 8 partitions:\\s+4 partitions \\(${theirs}, .*n2 has no usable backup`);
+  assert.match(await backups.failure("bank", "--output", backups.output), place);
+  assert.equal(existsSync(backups.output), false);
+  assert.equal(await backups.values("bank", "--force"), "a=old");
+  assert.match(
+    (await backups.run("bank", "--force")).stderr,
+    /outcome of a transaction lies in partition \d of ledger/,
+  );
+  const full = backups.add(SPLIT, { n2: [readiness(0xff ^ (1 << theirs))] });
+  assert.match(await backups.failure("bank"), /not cover 1 of 8.*n2 had not got their records/s);
+  backups.add(SPLIT, { n2: [] });
+  assert.equal(await backups.values("bank"), "a=old");
+  rmSync(join(backups.dir, full, "n2.db"));
+  assert.match(await backups.failure("bank"), /n2\.db cannot be read.*not cover 4 of 8/s);
+});
+
+test("each phase of a change is covered, and a former owner brings nothing back", async () => {
+  const backups = new Backups();
+  const layout = layoutOf(["n1", "n2", "n3"], 1, SPLIT.topology.old);
+  const moved = layout.owners[0]?.findIndex(([id]) => id === "n3") as number;
+  const former = SPLIT.topology.old.owners[0]?.[moved]?.[0] as string;
+  const [a, deleted] = [stored("users/a", 1, put("1"), moved), stored("users/b", 1, put("1"), moved)];
+  const copying = after(SPLIT, { kind: "plan", layout, dead: [] }, NEXT);
+  backups.add(copying, { n1: [], n2: [], [former]: [a], n3: [readiness(0), deleted] });
+  assert.equal(await backups.values("users"), "a=1");
+  backups.add(after(copying, NEXT), { [former]: [a] });
+  assert.equal(await backups.values("users"), "a=1");
+  const done = after(copying, NEXT, NEXT, NEXT, NEXT);
+  backups.add(done, { [former]: [] });
+  assert.match(await backups.failure("users"), /n3 had not got their records/);
+  backups.add(SPLIT, { [former]: [a, deleted] });
+  backups.add(done, { n3: [a] });
+  assert.equal(await backups.values("users"), "a=1");
+});
+
+test("damage of all replicas ends the export, which resumes within a row that has cleared cells", async () => {
+  const backups = new Backups();
+  const mark = new ClearMark([{ from: utf8("b"), to: utf8("e"), stamp: stampAt(5) }]);
+  const last = stored("jobs/l/b", 1, put("1"), 1);
+  const cells = [
+    stored("jobs/k/a", 1, put("1".padEnd(300_000))),
+    stored("jobs/k/b", 1, put("1")),
+    stored("jobs/k/c", 6, put("6")),
+    stored("jobs/m/b", 1, put("1")),
+    last,
+  ];
+  const time = backups.add(MIRRORED, { n1: cells, n2: [ownRecord(rowOf("jobs/k"), mark.encode()), last] });
+  const all = "k/a=1 k/c=6 m/b=1 l/b=1";
+  assert.equal(await backups.values("jobs"), all);
+  for (const node of ["n1", "n2"]) backups.overwrite(time, node, { key: last.key, value: new Uint8Array(40) });
+  assert.match(await backups.failure("jobs", "--output", backups.output), /partition 1 is damaged in each.*n1, n2/);
+  backups.overwrite(time, "n2", last);
+  backups.add(MIRRORED, { n2: [] });
+  const resume = ["--output", backups.output, "--resume"];
+  assert.match(await backups.failure("jobs", ...resume), /another backup/);
+  assert.match((await backups.run("jobs", ...resume, "--at", time)).stderr, /of n1 is damaged in 1 partition \(1\)/);
+  assert.equal(inShort(readFileSync(backups.output, "utf8")), all);
+});
