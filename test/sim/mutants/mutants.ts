@@ -1,6 +1,7 @@
 /** All mutants, but for those of Raft, which core/cluster-log/raft.test.ts kills. */
 
 import { AGREEMENT_MUTANTS } from "./agreement-mutants.js";
+import { BACKUP_EXPORT_MUTANTS } from "./backup-export-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
 import { DEAD_VALUE_MUTANTS } from "./dead-value-mutants.js";
@@ -50,6 +51,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...AGREEMENT_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...HOLD_MUTANTS,
+  ...BACKUP_EXPORT_MUTANTS,
   ...FEED_MUTANTS,
   ...DEAD_VALUE_MUTANTS,
   ...LAYOUT_MUTANTS,
