@@ -6,15 +6,14 @@
  */
 
 import { jitter } from "../../util/seeded-random.js";
-import { declarationsOf, INDEX_KINDS, indexKindsIn } from "../config/bucket-features.js";
+import { declarationsOf } from "../config/bucket-features.js";
 import type { Limits } from "../config/limits.js";
-import type { Ability, Cancel, NodeId, World } from "../ports.js";
+import type { MemberAbilities } from "../membership/member-abilities.js";
+import type { Cancel, NodeId, World } from "../ports.js";
 import type { Layout } from "../ring/layout.js";
-import type { Topology } from "../ring/topology.js";
 import { firstTopology, type Progress } from "../ring/topology.js";
 import type { MessageOf, Reply } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
-import type { FeatureChange } from "./alter.js";
 import { RaftDriver } from "./driver.js";
 import { decode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
@@ -22,7 +21,6 @@ import type { ProposalOutcome } from "./log-api.js";
 import {
   declaredCommand,
   highestOldBallotUs,
-  livingNodesOf,
   nextCommand,
   nodesOf,
   type ProgressReport,
@@ -40,6 +38,7 @@ import {
 } from "./questions.js";
 import { nodeOfVoter, type VoterChange, type VoterId } from "./raft-types.js";
 import type { StateRecord } from "./records.js";
+import { releaseRefusal } from "./release-refusal.js";
 import { type ClusterState, type Command, type Decision, isLater, positionOf, refusalOf } from "./state.js";
 import { foundersOf, isMajority, nextVoterChange } from "./voters.js";
 
@@ -48,6 +47,7 @@ export interface ClusterLogParts {
   readonly limits: Limits;
   readonly self: NodeId;
   readonly rpc: Pick<Rpc, "call" | "tell">;
+  readonly memberAbilities: Pick<MemberAbilities, "lacking">;
   /** The layout with which the cluster was created. */
   readonly first: Layout;
   /** The record by which this node has started. */
@@ -145,42 +145,14 @@ export class ClusterLog {
     return `the cluster gets its log when all members run this release: start or upgrade ${absent.join(", ")}`;
   }
 
-  /**
-   * Why the command `alter` must not be proposed now, or undefined if it may be. A node of an earlier release would stop
-   * at it, or would write without entries. After the first such command, handshakes keep those nodes out.
-   */
+  /** Why no feed or index can be made now, or undefined if one can. */
   get alterRefusal(): string | undefined {
-    const topology = this.state?.topology;
-    if (topology === undefined) return this.whyNoState;
-    if (topology.features !== undefined) return undefined;
-    return this.refusalWithout(
-      ["feed", "indexes"],
-      topology,
-      "feeds and indexes need release 0.3.0 or later on all nodes",
-    );
+    return this.releaseRefusal({ kind: "alter", changes: [] });
   }
 
-  /** The same for the first index of a kind. One that all files declare needs no check: earlier releases refuse the file. */
-  private indexKindRefusal(changes: readonly FeatureChange[]): string | undefined {
-    const topology = this.state?.topology;
-    if (topology === undefined) return undefined;
-    const present = indexKindsIn(topology.features);
-    const created = changes.filter((change) => change.kind === "create-index");
-    return INDEX_KINDS.filter((kind) => !present.includes(kind) && created.some(kind.includes))
-      .map(({ ability, name }) =>
-        this.refusalWithout([ability], topology, `${name} needs release 0.4.0 or later on all nodes`),
-      )
-      .find(Boolean);
-  }
-
-  private refusalWithout(abilities: readonly Ability[], topology: Topology, needed: string): string | undefined {
-    const { self, world } = this.parts;
-    const can = (node: NodeId) => abilities.every((ability) => world.transport.can?.(node, ability));
-    const unable = [...new Set([...livingNodesOf(topology), ...this.nodes()])].filter((it) => it !== self && !can(it));
-    const earlier = unable.filter((node) => this.nodes().includes(node));
-    if (earlier.length > 0) return `${needed}, and an earlier release runs on ${earlier.join(", ")}: upgrade it first`;
-    if (unable.length === 0) return undefined;
-    return `${needed}, and only a node that answers can show that: start or upgrade ${unable.join(", ")}`;
+  private releaseRefusal(command: Command): string | undefined {
+    if (this.state === undefined) return command.kind === "alter" ? this.whyNoState : undefined;
+    return releaseRefusal({ ...this.parts, topology: this.state.topology, up: this.nodes() }, command);
   }
 
   /** Runs the timers that are due, and schedules the next tick. */
@@ -301,8 +273,7 @@ export class ClusterLog {
 
   propose(command: Command, after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
     if (command.kind === "cancel" && command.aboveUs === undefined) return this.cancel(after, by, done);
-    const refusal =
-      command.kind === "alter" ? (this.indexKindRefusal(command.changes) ?? this.alterRefusal) : undefined;
+    const refusal = this.releaseRefusal(command);
     if (refusal !== undefined) return done({ kind: "refused", message: refusal });
     const decision: Decision = { ...command, ...this.attribution(by), after, id: this.parts.world.random.u32() };
     const attempt = () => {

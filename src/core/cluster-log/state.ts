@@ -2,6 +2,7 @@
  * The state of the cluster, and the commands that change it. All nodes apply the same commands in the same order, so
  * `apply` is pure, and a release must never change what a known command does.
  */
+import type { BucketOverrides } from "../config/bucket-overrides.js";
 import type { BucketConfig } from "../config/cluster.js";
 import type { Departure, NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
@@ -26,6 +27,8 @@ export interface LoggedBucket {
   readonly placement: number;
   /** Whether the cluster files decide the bucket's settings, so that the cluster log only keeps its placement. */
   readonly isFromFile?: boolean | undefined;
+  /** The settings that operators have changed; undefined if there are none. */
+  readonly overrides?: BucketOverrides | undefined;
 }
 
 /** An entry that had an effect. Its layouts lack their owners. `phase` is the phase to which the entry led. */
@@ -74,6 +77,8 @@ export type Command =
   | { readonly kind: "left"; readonly node: NodeId; readonly isDead?: boolean }
   /** Changes feeds and indexes. Only nodes with the abilities `feed` and `indexes` know it. */
   | { readonly kind: "alter"; readonly changes: readonly FeatureChange[] }
+  /** Replaces all overrides of a bucket. Only nodes with the ability `bucket-overrides` know it. */
+  | { readonly kind: "override"; readonly name: string; readonly overrides: BucketOverrides }
   /** Makes a bucket. With `placementInFile` it only notes where the rows of a bucket of the cluster file lie. */
   | {
       readonly kind: "bucket";
@@ -179,6 +184,8 @@ function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState
       return without(state, topology, [decision.node], decision.isDead === true);
     case "bucket":
       return withBucket(state, decision);
+    case "override":
+      return overridden(state, decision.name, decision.overrides);
     case "alter":
       return { topology: altered(topology, decision.changes, decision.atMs) };
     default:
@@ -231,6 +238,17 @@ function without(state: ClusterState, topology: Topology, nodes: readonly NodeId
     topology: { ...topology, stores: kept(topology.stores), leaving },
     addresses: kept(state.addresses),
     departures: { ...state.departures, ...departures },
+  };
+}
+
+/** The step rises, so that a node which has missed the command fetches the state at the next frame of a peer. */
+function overridden({ buckets, topology }: ClusterState, name: string, wanted: BucketOverrides): Partial<ClusterState> {
+  // A bucket that only writes have made goes on following the defaults of the cluster files.
+  const bucket = buckets.get(name) ?? (buckets.get("") as LoggedBucket);
+  const overrides = Object.keys(wanted).length === 0 ? undefined : wanted;
+  return {
+    buckets: new Map(buckets).set(name, { ...bucket, overrides }),
+    topology: { ...topology, step: topology.step + 1, hasHadOverrides: true },
   };
 }
 

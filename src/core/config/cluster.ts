@@ -95,7 +95,9 @@ export interface BucketConfig {
    * The settings in which a created bucket follows the cluster's defaults. Its entry in the cluster log still has their
    * values at its creation, because releases up to 0.3.0 use those. Buckets that such a release has created lack this.
    */
-  readonly inherits?: readonly (keyof Consistency | "hedge")[] | undefined;
+  readonly inherits?: readonly (keyof Consistency | "hedge" | `hedge.${keyof Hedge}`)[] | undefined;
+  /** The settings that the bucket would have if operators had overridden none. It is undefined if they have not. */
+  readonly withoutOverrides?: BucketConfig;
 }
 
 /** The lattice of the stored rows: of a key, or of a cell. */
@@ -122,6 +124,8 @@ export interface ClusterConfig {
   readonly dataWarning?: string;
   /** Renamed buckets, with their former names: for the bucket `007`, releases up to 0.1.0 read the number `7`. */
   readonly formerBuckets?: ReadonlyMap<string, string>;
+  /** The keys that the file has under the name of each bucket, such as `ttl` or `consistency.read`. */
+  readonly writtenKeys?: ReadonlyMap<string, readonly string[]>;
 }
 
 /** The bucket for keys of Redis' clients that no rule places. */

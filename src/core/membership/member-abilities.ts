@@ -18,6 +18,7 @@ interface MemberAbilitiesParts {
 /** The abilities that `MemberAbilities.lacking` may be asked about. They are looked at whenever a peer comes up. */
 const WATCHED = [
   "agreed-expiry",
+  "bucket-overrides",
   "clear",
   "folded-sums",
   "id-pages",

@@ -2,16 +2,19 @@
  * The configuration that a running node obeys: its cluster file, corrected by the cluster log.
  *
  * The log decides who is a member, where the rows of each bucket lie, and which buckets operators have made. For those
- * things the file is only a wish. Addresses, limits and the other settings of buckets come from the file.
+ * things the file is only a wish. Addresses, limits and the other settings of buckets come from the file, unless an
+ * operator has overridden them.
  */
 
 import { nodesOf } from "../cluster-log/next-command.js";
 import { type ClusterState, kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
+import { withOverrides } from "../config/bucket-overrides.js";
 import {
   type BucketConfig,
   type ClusterConfig,
   type Consistency,
   fixedCountOf,
+  type Hedge,
   type NodeConfig,
   type Replication,
 } from "../config/cluster.js";
@@ -59,9 +62,15 @@ export class LiveConfig {
     const all = allBuckets(this.fileBuckets, state);
     const { buckets, defaults } = replicatedAs(topology[PHASES[topology.phase].reads] as Layout, all);
     this.defaults = defaults;
+    this.buckets.clear();
     for (const [name, bucket] of buckets) this.buckets.set(name, withInherited(bucket, defaults));
-    const placements = [...all].map(([name, { placement }]) => [name, placement] as const);
-    return { ...topology, bucketPlacements: new Map(placements) };
+    const placements = new Map([...all].map(([name, { placement }]) => [name, placement]));
+    for (const [name, { overrides }] of state.buckets) {
+      if (overrides === undefined) continue;
+      this.buckets.set(name, withOverrides(this.buckets.get(name) ?? defaults, overrides));
+      if (!placements.has(name)) placements.set(name, placements.get("") as number);
+    }
+    return { ...topology, bucketPlacements: placements };
   }
 
   /** The members, and then the nodes that run and wait to be added. */
@@ -91,7 +100,9 @@ function withInherited(bucket: BucketConfig, defaults: BucketConfig): BucketConf
     // The bucket may have fewer replicas than the defaults, and the checks of a cluster file do not know it.
     return (fixedCountOf(level) ?? 0) > totalOf(bucket.replication) ? "ALL" : level;
   };
-  const { hedge } = inherits.includes("hedge") ? defaults : bucket;
+  const hedgeFor = (part: keyof Hedge): Hedge =>
+    (inherits.includes("hedge") || inherits.includes(`hedge.${part}`) ? defaults : bucket).hedge;
+  const hedge = { after: hedgeFor("after").after, budgetPercent: hedgeFor("budgetPercent").budgetPercent };
   return { ...bucket, consistency: { read: levelOf("read"), write: levelOf("write") }, hedge };
 }
 

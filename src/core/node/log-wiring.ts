@@ -37,9 +37,10 @@ export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNod
     }
     if (step !== ring.step) world.log.info(`the layout is in the phase ${phase}`, { step });
     // A node of an earlier release would ignore the features, and write without their entries.
-    const { features } = state.topology;
+    const { features, hasHadOverrides } = state.topology;
     const required = [
       ...(features === undefined ? [] : parts.requiredAbilities.writesFor("feed")),
+      ...(hasHadOverrides ? parts.requiredAbilities.writesFor("bucket-overrides") : []),
       ...indexKindsIn(features).flatMap(({ ability }) => parts.requiredAbilities.writesFor(ability)),
     ];
     if (required.length > 0) world.storage.commit(required, () => {});
@@ -62,6 +63,7 @@ export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNod
     address: peerSettings?.own.address,
     peers: () => [...peers.others.filter((node) => peers.isAlive(node)), ...known().filter(isWaiting)],
     nowUs: () => parts.local.entryAges.nowUs(),
+    memberAbilities: parts.memberAbilities,
     facts: options.storeFacts,
     fileBuckets: () => live.fileBuckets,
   });

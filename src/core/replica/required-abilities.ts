@@ -28,7 +28,7 @@ const IN_FORMAT_4: readonly string[] = [
 
 /** The lowest format that bars the releases which must not open a store with this ability. */
 export function formatFor(ability: string): 4 | 5 | 6 {
-  if (ability === "id-pages") return FORMAT_WITH_ID_PAGES;
+  if (ability === "id-pages" || ability === "bucket-overrides") return FORMAT_WITH_ID_PAGES;
   return IN_FORMAT_4.includes(ability) ? FORMAT_WITH_REQUIREMENTS : FORMAT_WITH_TRANSACTIONS;
 }
 

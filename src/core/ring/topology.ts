@@ -55,6 +55,8 @@ export interface Topology {
   readonly features?: Features;
   /** The highest number that a feed or an index has ever had. */
   readonly lastFeatureNumber?: number;
+  /** Set once an operator has overridden a setting of a bucket, which earlier releases would not obey. */
+  readonly hasHadOverrides?: true;
 }
 
 /** A moment in the history of the layout. Without a cluster log, `logId` is empty. */

@@ -76,6 +76,7 @@ class RecordedRun {
       },
     };
     const clusterLog = new ClusterLog({
+      memberAbilities: { lacking: () => [] },
       world: world as unknown as World,
       rpc: rpc as unknown as Rpc,
       limits: config.limits,

@@ -42,7 +42,11 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
     name: "array-index-beside-earlier-release",
     defect: "an index on an array is created while a member would keep no entries for it",
     edits: [
-      { file: "core/cluster-log/cluster-log.js", find: "this.indexKindRefusal(command.changes)", replace: "undefined" },
+      {
+        file: "core/cluster-log/release-refusal.js",
+        find: "indexKindRefusal(nodes, command.changes)",
+        replace: "undefined",
+      },
     ],
     killedBy: [ARRAYS, "waits for all members"],
   },

@@ -12,7 +12,7 @@ import {
 } from "../../../core/config/bucket-features.js";
 import { Problem } from "../problem.js";
 import type { ClusterView } from "./cluster-view.js";
-import { conflict, type Decider, decide } from "./deciding.js";
+import { conflict, type Decider, decideForAll } from "./deciding.js";
 
 /**
  * Makes the changes that `choose` returns, but for those that are in effect already. Resolves to the view after them.
@@ -22,7 +22,7 @@ export function alterBucket(
   call: Decider,
   choose: (view: ClusterView) => readonly FeatureChange[] | Problem,
 ): Promise<ClusterView | Problem> {
-  return decide(call, (view) => {
+  return decideForAll(call, (view) => {
     const chosen = choose(view);
     if (chosen instanceof Problem) return chosen;
     const refusal = chosen.map((change) => refusalOf(view, change)).find((each) => each !== undefined);

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterLogApi, ProposalOutcome } from "../../../core/cluster-log/log-api.js";
-import type { ProgressReports } from "../../../core/cluster-log/next-command.js";
+import { nodesOf, type ProgressReports } from "../../../core/cluster-log/next-command.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type ClusterState, type Command, refusalOf } from "../../../core/cluster-log/state.js";
 import type { NodeId } from "../../../core/ports.js";
@@ -17,13 +17,15 @@ import type { ClusterView } from "./cluster-view.js";
 /** How often a request decides anew. Each lost attempt is another node's change, of which a whole queue may come first. */
 const ATTEMPTS_MAX = 1000;
 const NEW_NODES_RETRY_MS = 100;
+const SPREAD_MS_MAX = 2000;
 
 const QUEUES = new WeakMap<Edge, ChangeQueue>();
 
 type AtNode = Pick<RouteCall, "edge">;
 /** Who changes the cluster: a request, or a part of the node that gives the name for the log itself. */
 export type Decider = Pick<RouteCall, "edge" | "request"> | (AtNode & { readonly by: string });
-type Choice = (view: ClusterView) => Command | Problem | undefined;
+type Chosen = Command | Problem | undefined;
+type Choice = (view: ClusterView) => Chosen | Promise<Chosen>;
 
 /** A request that does not fit the cluster as it is now. */
 export function conflict(detail: string): Problem {
@@ -93,6 +95,25 @@ export function decide(call: Decider, choose: Choice): Promise<ClusterView | Pro
   return queue.add(() => decideNow(call, by, choose, queue));
 }
 
+/**
+ * `decide` for a change of a bucket, whose caller may send its next request to any node. It also waits until the members
+ * that answer obey the change, but not for long, since the change is made anyway.
+ */
+export async function decideForAll(call: Decider, choose: Choice): Promise<ClusterView | Problem> {
+  const decided = await decide(call, choose);
+  if (decided instanceof Problem) return decided;
+  const { topology } = decided.state;
+  const isAnyBehind = ({ reports }: ClusterView) =>
+    nodesOf(topology).some((node) => (reports.get(node)?.step ?? topology.step) < topology.step);
+  const untilMs = performance.now() + SPREAD_MS_MAX;
+  for (let pauseMs = 5; performance.now() < untilMs; pauseMs *= 2) {
+    const view = await localViewOf(call);
+    if (view instanceof Problem || !isAnyBehind(view)) break;
+    await sleep(pauseMs);
+  }
+  return decided;
+}
+
 async function decideNow(call: AtNode, by: string, choose: Choice, queue: ChangeQueue): Promise<ClusterView | Problem> {
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const view = await freshViewOf(call);
@@ -100,7 +121,7 @@ async function decideNow(call: AtNode, by: string, choose: Choice, queue: Change
       queue.refuseWaiting(view);
       return view;
     }
-    const command = choose(view);
+    const command = await choose(view);
     if (command === undefined || command instanceof Problem) return command ?? view;
     const refusal = refusalOf(view.state, command);
     if (refusal !== undefined) return conflict(refusal);

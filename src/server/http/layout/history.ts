@@ -5,6 +5,7 @@ import type { FeatureChange } from "../../../core/cluster-log/alter.js";
 import type { HistoryEntry } from "../../../core/cluster-log/log-api.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Decision, kindOfRows } from "../../../core/cluster-log/state.js";
+import { type BucketOverrides, CHANGEABLE, settingText } from "../../../core/config/bucket-overrides.js";
 import type { LayoutSpec } from "../../../core/ring/layout.js";
 import { replicationText } from "../../../core/ring/ring.js";
 import { differencesOf } from "../../../core/ring/staging.js";
@@ -52,9 +53,16 @@ function textOf(decision: Decision, phase: string, layout: LayoutSpec | undefine
       return `${decision.node} ${decision.isDead ? "is given up as dead" : "has handed over what it no longer owns"}`;
     case "bucket":
       return `bucket ${bucketName(decision.name)}: ${kindOfRows(decision.settings)}`;
+    case "override":
+      return `bucket ${decision.name}: ${overridesText(decision.overrides)}`;
     case "alter":
       return decision.changes.map((change) => `bucket ${change.bucket}: ${changeText(change)}`).join("; ");
   }
+}
+
+function overridesText(overrides: BucketOverrides): string {
+  const texts = CHANGEABLE.filter((name) => name in overrides).map((name) => `${name} ${settingText(overrides, name)}`);
+  return texts.length === 0 ? "no setting is overridden any more" : `set to ${texts.join(", ")}`;
 }
 
 function changeText(change: FeatureChange): string {

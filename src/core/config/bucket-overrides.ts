@@ -1,0 +1,60 @@
+/**
+ * The settings of a bucket that operators change while the cluster runs. The cluster log keeps them, and they come
+ * before those of the cluster file and of the bucket's creation. They are only defaults of requests, so no stored row
+ * depends on them.
+ */
+
+import { durationText } from "../../util/text.js";
+import type { BucketConfig, HedgePolicy } from "./cluster.js";
+import { hedgePolicyText } from "./hedge-policy.js";
+import type { Level } from "./limits.js";
+
+export interface BucketOverrides {
+  readonly read?: Level;
+  readonly write?: Level;
+  readonly hedge?: HedgePolicy;
+  /** The budget of hedging, in percent. */
+  readonly hedgeBudget?: number;
+  /** The lifetime of values in milliseconds, or null if they never expire. */
+  readonly ttl?: number | null;
+}
+
+export const CHANGEABLE = ["read", "write", "hedge", "hedgeBudget", "ttl"] as const;
+export type Changeable = (typeof CHANGEABLE)[number];
+
+/** The word for a `ttl` with which values never expire. */
+export const NO_TTL = "none";
+
+/** The values that a bucket has in the settings which can be overridden. */
+export function changeableOf({ consistency, hedge, ttlMs }: BucketConfig): Required<BucketOverrides> {
+  return { ...consistency, hedge: hedge.after, hedgeBudget: hedge.budgetPercent, ttl: ttlMs ?? null };
+}
+
+/** The overrides that a bucket can obey. A cluster file may give an empty bucket another type after they were set. */
+export function fittingOverrides(
+  { type, cells, isAgreed }: BucketConfig,
+  overrides: BucketOverrides = {},
+): BucketOverrides {
+  const fits = (name: string): boolean =>
+    name === "ttl" ? ["register", "siblings"].includes(cells ?? type) : !isAgreed || name.startsWith("hedge");
+  return Object.fromEntries(Object.entries(overrides).filter(([name]) => fits(name)));
+}
+
+export function withOverrides(bucket: BucketConfig, overrides: BucketOverrides): BucketConfig {
+  const { read, write, hedge, hedgeBudget, ttl } = { ...changeableOf(bucket), ...fittingOverrides(bucket, overrides) };
+  return {
+    ...bucket,
+    consistency: { read, write },
+    hedge: { after: hedge, budgetPercent: hedgeBudget },
+    ttlMs: ttl ?? undefined,
+    withoutOverrides: bucket,
+  };
+}
+
+/** One of these values, as operators write it. */
+export function settingText(values: BucketOverrides, name: Changeable): string {
+  const value = values[name];
+  if (value === null) return NO_TTL;
+  if (typeof value === "object") return hedgePolicyText(value);
+  return name === "ttl" ? durationText(value as number) : String(value);
+}
