@@ -3,6 +3,7 @@
  * requests to its nodes. The only module of the command that knows axios.
  */
 
+import { existsSync, statSync } from "node:fs";
 import type { Agent } from "node:http";
 import { createRequire } from "node:module";
 import { relative } from "node:path";
@@ -215,11 +216,22 @@ const adminUrls = perInvocation(() => new Map<string, string>());
 /** Reads the cluster file. This is done only when it is needed, because it takes longer than most requests. */
 async function configOf(options: ClusterOptions): Promise<{ config: ClusterConfig; expected: ExpectedCluster }> {
   const path = configPath(options.config);
-  const config = loadConfig(path);
+  const config = invocation().isInShell ? keptConfig(path) : loadConfig(path);
   for (const node of config.nodes) {
     if (node.admin !== undefined) adminUrls().set(urlOf(node), urlOf({ ...node, http: node.admin }));
   }
   return { config, expected: expectedOf(config, path) };
+}
+
+let lastLoaded: { readonly version: string; readonly config: ClusterConfig } | undefined;
+
+/** Reads the file only if it has changed. Otherwise the shell would show mostly the time for that, not for the query. */
+function keptConfig(path: string | undefined): ClusterConfig {
+  const stats = path !== undefined && existsSync(path) ? statSync(path) : undefined;
+  const version = JSON.stringify([path, stats?.ctimeMs, stats?.size]);
+  if (lastLoaded?.version !== version) lastLoaded = { version, config: loadConfig(path) };
+  useSecurityOf(lastLoaded.config);
+  return lastLoaded.config;
 }
 
 export function urlOf({ host, http }: Pick<NodeConfig, "host" | "http">): string {

@@ -1,4 +1,7 @@
-/** The help on the lines that only the shell has, for `murmur shell --help` and for `help` within it. */
+/**
+ * The help on the lines that only the shell has, for `murmur shell --help` and for `help` within it.
+ */
+
 export const SHELL_HELP = `
 In the shell, commands need no "murmur" before them, and there are these too:
   consistency [LEVEL|default]  show or set the level of the following queries

@@ -75,7 +75,7 @@ export class TypedLines implements Lines {
       this.wake?.();
     });
     this.editor.on("SIGINT", () => this.abandonLine());
-    this.editor.on("SIGCONT", () => this.editor.resume());
+    this.editor.on("SIGTSTP", () => this.suspend());
     this.release();
   }
 
@@ -88,6 +88,8 @@ export class TypedLines implements Lines {
         this.wake = resolve;
       });
       this.wake = undefined;
+      // The last line of a paste may have no end yet. It comes back with the next prompt.
+      if (this.editor.line !== "") say("");
       this.release();
     }
     const text = this.entered.shift();
@@ -114,6 +116,14 @@ export class TypedLines implements Lines {
     this.editor.setPrompt("");
     this.editor.pause();
     this.terminal.setRawMode(false);
+  }
+
+  /** Ctrl-Z stops the whole job, as a terminal does. The editor would stop only this process, and npx would hang. */
+  private suspend(): void {
+    this.terminal.setRawMode(false);
+    process.kill(0, "SIGTSTP");
+    this.terminal.setRawMode(true);
+    this.editor.prompt(true);
   }
 
   private abandonLine(): void {
