@@ -154,7 +154,8 @@ class Operation {
       this.trace?.onAttempt(endpoint.url, isHedge);
       // A subscriber may have aborted the call.
       if (this.isOver) return;
-      flight = this.call.kind === "key" ? endpoint.send(request, done) : endpoint.sendBulk(request, done);
+      const sent = this.trace?.withIds(request) ?? request;
+      flight = this.call.kind === "key" ? endpoint.send(sent, done) : endpoint.sendBulk(sent, done);
       this.underWay.add(flight);
     } catch (error) {
       // The caller's function for the token may throw, and a retry has no caller on its stack.

@@ -67,6 +67,18 @@ function addTrafficCommands(program: Command, onExit: OnExit): void {
     .addOption(NODE())
     .addOption(JSON_OUT())
     .action(async (options) => onExit(await (await import("./latency.js")).latency(options)));
+  declare(program, "slow", "list the latest slow requests of all nodes, and the replicas that they waited for", [
+    "murmur slow",
+    "murmur slow --bucket users --limit 100",
+    "murmur slow --id checkout-17 --json",
+  ])
+    .option("--bucket <bucket>", "only those for this bucket")
+    .option("--id <text>", "only those with this in their traceparent, X-Request-Id or Redis client name")
+    .option("--limit <count>", "show at most this many (default: 20)")
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .addOption(JSON_OUT())
+    .action(async (options) => onExit(await (await import("./slow.js")).slow(options)));
   declare(program, "top", "show the keys with the most requests, live", [
     "murmur top",
     "murmur top --once --limit 5",

@@ -15,6 +15,7 @@ export const CALL_END = channel("murmurdb:call:end");
 
 /** A value may have megabytes, which no collector of traces takes. */
 export const TEXT_LENGTH_MAX = 1024;
+const ID_LENGTH_MAX = 200;
 
 export function isTraced(): boolean {
   return CALL_START.hasSubscribers || CALL_RESEND.hasSubscribers || CALL_END.hasSubscribers;
@@ -49,6 +50,13 @@ export class CallTrace {
     (isFirst ? CALL_START : CALL_RESEND).publish(call);
   }
 
+  /** Adds the ids that subscribers have given to the call. */
+  withIds(request: HttpRequest): HttpRequest {
+    const { traceparent, requestId } = this.call;
+    const ids = [...idHeader("traceparent", traceparent), ...idHeader("X-Request-Id", requestId)];
+    return ids.length === 0 ? request : { ...request, headers: [...request.headers, ...ids] };
+  }
+
   onAnswered(node: string, { status, body }: HttpAnswer): void {
     this.end({ ok: true, node, status, failedItems: this.call.operation === "batch" ? failedIn(body) : undefined });
   }
@@ -62,6 +70,12 @@ export class CallTrace {
     this.call.outcome = outcome;
     CALL_END.publish(this.call);
   }
+}
+
+/** An id often comes from the program's own callers, so no character in it may break the request. */
+function idHeader(name: string, id: string | undefined): string[] {
+  const text = String(id ?? "").slice(0, ID_LENGTH_MAX);
+  return text === "" ? [] : [name, text.replace(/[^ -~]/g, "?")];
 }
 
 function textOf({ method, path, body }: HttpRequest): string {

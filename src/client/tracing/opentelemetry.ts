@@ -34,7 +34,9 @@ export function traceCalls(options: TracingOptions = {}): () => void {
     const name = call.bucket === undefined ? call.operation : `${call.operation} ${call.bucket}`;
     // A background call would otherwise add to the trace of its first caller for ever.
     const root = call.isBackground;
-    spans.set(call, tracer.startSpan(name, { kind: SpanKind.CLIENT, root, attributes: attributesOf(call, options) }));
+    const span = tracer.startSpan(name, { kind: SpanKind.CLIENT, root, attributes: attributesOf(call, options) });
+    spans.set(call, span);
+    call.traceparent ??= traceparentOf(span);
   });
   const stopResends = listen(CALL_RESEND.name, (call) => {
     const { kind, node } = call.attempts.at(-1) as TracedAttempt;
@@ -57,6 +59,13 @@ export function traceCalls(options: TracingOptions = {}): () => void {
     stopStarts();
     leaveIfIdle();
   };
+}
+
+/** The header of W3C Trace Context. Without an SDK a span has no ids, and there is none. */
+function traceparentOf(span: Span): string | undefined {
+  const context = span.spanContext();
+  if (!trace.isSpanContextValid(context)) return undefined;
+  return `00-${context.traceId}-${context.spanId}-${context.traceFlags.toString(16).padStart(2, "0")}`;
 }
 
 function listen(name: string | symbol, onCall: (call: TracedCall) => void): () => void {

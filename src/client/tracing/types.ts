@@ -20,6 +20,10 @@ export interface TracedCall {
   readonly attempts: readonly TracedAttempt[];
   /** Undefined until the call has ended. */
   readonly outcome: TracedOutcome | undefined;
+  /** A subscriber to the call's start may set this. It is sent as `traceparent`, which `murmur slow` shows. */
+  traceparent?: string | undefined;
+  /** As `traceparent`, for the header `X-Request-Id`. */
+  requestId?: string | undefined;
   /** Returns the keys that the call names. Keys are no field, so that a logged message does not show them. */
   keys(): string[];
   /** Returns the beginning of the HTTP request, with keys and values, but without headers. */

@@ -104,6 +104,7 @@ const EDGE_LIMITS = {
   ),
   requestDeadlineMs: limit(2 * SECOND_MS, 1, 5 * MINUTE_MS, "the deadline of a request without a timeout"),
   requestDeadlineMsMax: limit(30 * SECOND_MS, 1, 10 * MINUTE_MS, "the longest timeout that a client may choose"),
+  slowRequestMs: limit(100, 1, 10 * MINUTE_MS, "the time from which a request is kept for `murmur slow`"),
   backupHoldMsMax: limit(
     10 * SECOND_MS,
     1,

@@ -28,7 +28,9 @@ import type { PubSubApi } from "../pubsub/pubsub.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
+import type { ReplicaWait } from "../rpc/late-calls.js";
 import type { HoldApi } from "./cluster-hold.js";
+import type { RequestScope } from "./request-scope.js";
 
 /** The table of access tokens that all nodes share: lines as in a tokens file, and the ids of revoked tokens. */
 export interface SharedTokens {
@@ -75,6 +77,8 @@ export interface NodeApi {
   /** How far this node has come with each index. */
   indexStatus(): readonly IndexStatus[];
   jobs(): readonly JobStatus[];
+  /** The replicas that were late for a request that began at `sinceMs`, by the node's monotonic clock, and ends now. */
+  waitedFor(scope: RequestScope, sinceMs: number): readonly ReplicaWait[];
   /** Reads one page of a bucket's feed. After a call of the returned function the request waits for changes no longer. */
   changes(request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void;
   /**

@@ -48,6 +48,7 @@ import { partitionBytes } from "../replica/partition-bytes.js";
 import { rebuildingText } from "../replica/readiness.js";
 import { Ring } from "../ring/ring.js";
 import { firstTopology, type Progress, type Topology } from "../ring/topology.js";
+import type { ReplicaWait } from "../rpc/late-calls.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
 import { ClusterHold } from "./cluster-hold.js";
@@ -60,6 +61,7 @@ import { apiOf, openLog } from "./log-wiring.js";
 import type { MemberListener, NodeApi, SharedTokens } from "./node-api.js";
 import { PeerSurvey } from "./peer-survey.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
+import { callFilterOf, type RequestScope } from "./request-scope.js";
 import { type Usage, usageOf } from "./usage.js";
 import { type NodeOptions, type NodeParts, openParts } from "./wiring.js";
 
@@ -461,6 +463,10 @@ export class Node implements NodeApi {
       tokens: budget.tokens,
       peers: peers.map((id) => ({ ...latencies.describe(id, nowMs), hedgeAfterMs: afterMs(id) })),
     };
+  }
+
+  waitedFor(scope: RequestScope, sinceMs: number): readonly ReplicaWait[] {
+    return this.parts.network.rpc.waits(callFilterOf(scope, this.ring), sinceMs);
   }
 
   /** The keys with the most requests to this node, the hottest first. */

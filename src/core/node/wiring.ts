@@ -72,6 +72,7 @@ import { Tombstones } from "../replica/tombstones.js";
 import type { Layout } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
 import { hasClusterLog, type Topology } from "../ring/topology.js";
+import { LATE_SHARE } from "../rpc/late-calls.js";
 import { EventLoopLag, LoadShedder } from "../rpc/load-shedding.js";
 import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
@@ -361,6 +362,7 @@ function openNetwork({ node, incarnation }: Pick<Opened, "node" | "incarnation">
   const shedder = new LoadShedder(lag, limits, world.meter);
   const diskQueue = new DiskQueue(world.storage, limits, firstScanOf, (scan) => all().local.pages.readsOf(scan));
   const rpc = new Rpc(self, turn, ring, {
+    lateMs: limits.slowRequestMs * LATE_SHARE,
     waitForDisk: (request, onDone) => diskQueue.wait(request, onDone),
     refusal: (request, remainingMs) => shedder.refusal(request, remainingMs),
     onRequest: (from, request, reply) => host.onRequest(from, request, reply),

@@ -21,6 +21,7 @@ import type { Turn } from "../turn.js";
 import { AtMostOnce } from "./at-most-once.js";
 import { kindByte, readMessage, writeMessage } from "./codec.js";
 import { laneOf } from "./lanes.js";
+import { type CallFilter, LateCalls, type ReplicaWait, type SentCall } from "./late-calls.js";
 import {
   type Entry,
   type Forwarded,
@@ -39,6 +40,8 @@ import {
 
 /** The node that serves the requests. */
 export interface RpcHost {
+  /** The time from which a call is kept as late (late-calls.ts). Without it, none is. */
+  readonly lateMs?: number;
   /** The reason to refuse a request whose caller waits for `remainingMs` more, or undefined if it is to be executed. */
   refusal(request: Request, remainingMs: number): Refused["reason"] | undefined;
   /**
@@ -56,8 +59,7 @@ export interface RpcHost {
   onLaterStep(from: NodeId, step: number): void;
 }
 
-interface PendingCall {
-  readonly to: NodeId;
+interface PendingCall extends SentCall {
   /** The kind of the reply. */
   readonly expects: string | undefined;
   /** How many items the request has. Callers look up the item of each answer, so a reply must not have more. */
@@ -102,6 +104,7 @@ export class Rpc {
   private readonly writer = new Writer(SMALL_FRAME_BYTES);
   private readonly world: World;
   private readonly atMostOnce: AtMostOnce;
+  private readonly lateCalls: LateCalls;
   /** The step in each peer's last reply. */
   private readonly steps = new Map<NodeId, number>();
 
@@ -113,6 +116,7 @@ export class Rpc {
     private readonly host: RpcHost,
   ) {
     this.world = turn.world;
+    this.lateCalls = new LateCalls(host.lateMs ?? Number.POSITIVE_INFINITY);
     // The first id is random, because a late reply to the former process of this node must not match a new request.
     this.nextId = this.world.random.u32();
     this.atMostOnce = new AtMostOnce(this.world.random);
@@ -171,6 +175,11 @@ export class Rpc {
     return this.steps.get(node) ?? this.topology.step;
   }
 
+  /** For how long late calls of this filter have been open at each node since `sinceMs`. */
+  waits(filter: CallFilter, sinceMs: number): ReplicaWait[] {
+    return this.lateCalls.waits(filter, this.calls.values(), sinceMs, this.world.clock.nowMs());
+  }
+
   private expect(
     to: NodeId,
     request: Request,
@@ -182,6 +191,8 @@ export class Rpc {
     const cancel = this.world.clock.after(timeoutMs, () => this.onOverdue(id));
     this.calls.set(id, {
       to,
+      request,
+      sentMs: this.world.clock.nowMs(),
       expects: traitsOf(request).reply,
       items: itemsOf(request).length,
       onReply,
@@ -338,6 +349,7 @@ export class Rpc {
     if (call === undefined) return;
     this.calls.delete(id);
     call.cancel();
+    this.lateCalls.onEnded(call, this.world.clock.nowMs(), reply !== undefined);
     call.onReply(reply);
   }
 }

@@ -5,6 +5,7 @@
  * the same entry serves merged and agreed buckets, pipelines and transactions.
  */
 import type { DeferredReply, Draft } from "./draft.js";
+import type { Target } from "./keyspace.js";
 import type { Levels } from "./levels.js";
 import { FailureRefusal } from "./node-requests.js";
 import {
@@ -133,7 +134,12 @@ export interface Call {
   /** The database of the command's keys. After MULTI it is the database of the last SELECT that was queued. */
   readonly db: number;
   readonly bytes: number;
+  /** The keys of the command, once they are found. The log of slow requests shows them. */
+  targets?: readonly Target[] | undefined;
 }
+
+/** The commands that list keys. */
+export const LISTINGS: ReadonlySet<string> = new Set(["SCAN", "KEYS", "DBSIZE", "FLUSHDB", "FLUSHALL"]);
 
 /** The most keys of one command that are under way at once. */
 export const STEPS_MAX = 256;

@@ -7,12 +7,13 @@
 
 import type { Socket } from "node:net";
 import type { SharedServices } from "../http/server/extra-protocol.js";
-import { type Call, type Lane, laneOf } from "./command.js";
+import { type Call, type Lane, LISTINGS, laneOf } from "./command.js";
 import { Parser } from "./parser.js";
-import { asRefusal, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
+import { asRefusal, codeOf, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
 import { ReplyQueue } from "./reply-queue.js";
 import { hasLargeValues } from "./reply-room.js";
 import { type RedisNode, Session } from "./session.js";
+import { logIfSlow } from "./slow-commands.js";
 
 /** The socket is not read while so many bytes of commands wait to begin. */
 const UNBEGUN_BYTES_MAX = 64 * 1024;
@@ -21,8 +22,6 @@ const KEEP_ALIVE_MS = 60_000;
 const RETRY_MS = 10;
 /** A command with so few arguments counts as one request, even if they are all keys. */
 const FEW_ARGUMENTS = 8;
-/** The commands that list keys. */
-const LISTINGS: ReadonlySet<string> = new Set(["SCAN", "KEYS", "DBSIZE", "FLUSHDB", "FLUSHALL"]);
 /** The commands that pass admission control, beside those on keys. */
 const OTHER_WORK: ReadonlySet<string> = new Set(["PUBLISH", "EXEC", ...LISTINGS]);
 const OVERLOADED = new Refusal("TRYAGAIN this node is overloaded and did nothing");
@@ -156,23 +155,26 @@ export class Connection {
     // A pipeline is slowed down, not refused in parts.
     if (refusal !== undefined && (this.underWay > 0 || this.triesAgain(call))) return "waits";
     this.next = undefined;
+    const nowMs = performance.now();
+    const startedMs = this.refusedSinceMs ?? nowMs;
     this.leaveQueue();
     if (refusal !== undefined) {
       this.services.edge.meter.count("murmur_shed_total", { work: requestKindOf(call), from: "client" });
       if (call.name === "EXEC") this.session.abortTransaction(refusal);
+      logIfSlow(this.session, call, refusal, startedMs, nowMs);
       return this.answer(refusal);
     }
     this.lastCommand = call.name;
-    this.lastCommandMs = performance.now();
+    this.lastCommandMs = nowMs;
     this.session.account = this.services.edge.readBudget.open(this.replies);
     const reply = this.session.run(call);
     if (reply instanceof Promise) {
       this.lane = lane;
-      void this.answerLater(reply, isWork ? call : undefined);
+      void this.answerLater(reply, call, isWork, startedMs);
       return "begun";
     }
     if (isWork) this.exit(call);
-    this.session.node.counts.countAnswer(call.name, performance.now() - this.lastCommandMs);
+    this.record(call, reply, nowMs, startedMs);
     return this.answer(reply);
   }
 
@@ -247,28 +249,43 @@ export class Connection {
     return "begun";
   }
 
-  private async answerLater(reply: Promise<Reply>, admitted: Call | undefined): Promise<void> {
+  private async answerLater(reply: Promise<Reply>, call: Call, isAdmitted: boolean, startedMs: number): Promise<void> {
     const { account } = this.session;
     const pending = this.replies.reserve(account);
     this.underWay++;
-    const { lastCommand: name, lastCommandMs: begunMs } = this;
+    const begunMs = this.lastCommandMs;
     const known = await reply;
     const text = this.encoded(known);
     const mayShare = account.bytes > 0 && hasLargeValues(known, text.length);
     this.replies.fill(pending, text, mayShare ? account.bytes : text.length);
     account.close();
-    this.session.node.counts.countAnswer(name, performance.now() - begunMs);
+    this.record(call, known, begunMs, startedMs);
     this.underWay--;
-    if (admitted !== undefined) this.exit(admitted);
+    if (isAdmitted) this.exit(call);
     this.schedule();
   }
 
+  /** Records a command that has run since `begunMs`, after it has waited for admission since `startedMs`. */
+  private record(call: Call, reply: Reply, begunMs: number, startedMs: number): void {
+    const nowMs = performance.now();
+    this.session.node.counts.countAnswer(call.name, nowMs - begunMs);
+    logIfSlow(this.session, call, reply, startedMs, nowMs);
+    if (call.name === "EXEC" && Array.isArray(reply)) for (const each of reply) this.countError(each);
+  }
+
+  private countError(reply: Reply): void {
+    if (!(reply instanceof Refusal)) return;
+    this.session.node.counts.errors++;
+    this.services.edge.meter.count("murmur_redis_errors_total", { code: codeOf(reply) });
+  }
+
   private encoded(reply: Reply): string {
-    const { protocol, node } = this.session;
-    if (reply instanceof Refusal) node.counts.errors++;
+    const { protocol } = this.session;
+    this.countError(reply);
     try {
       return encodeReply(reply, protocol);
     } catch (thrown) {
+      this.countError(asRefusal(thrown));
       return encodeReply(asRefusal(thrown), protocol);
     }
   }

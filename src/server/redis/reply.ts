@@ -29,6 +29,15 @@ export function unsupported(sentence: string): Refusal {
   return new Refusal(`${UNSUPPORTED} ${sentence}`);
 }
 
+/** The codes of the node's own errors. A script can make up any number of others, and may put values into them. */
+const OWN_CODE =
+  /^(ERR|UNSUPPORTED|TRYAGAIN|NOREPLICAS|MISCONF|INCOMPLETE|WRONGTYPE|CROSSSLOT|EXECABORT|NOSCRIPT|NOTBUSY|NOPROTO|NOAUTH|NOPERM|WRONGPASS)\b/;
+
+/** The code of an error, for metrics and logs. */
+export function codeOf({ text }: Refusal): string {
+  return text.startsWith("ERR timeout:") ? "timeout" : (OWN_CODE.exec(text)?.[0] ?? "other");
+}
+
 /** A reply whose form depends on the protocol. */
 class ProtocolReply {
   constructor(

@@ -162,7 +162,8 @@ export class Session {
     const { transaction } = this;
     const queuedBytes = name === "EXEC" && transaction?.refusal === undefined ? (transaction?.bytes ?? 0) : 0;
     const db = transaction?.db ?? this.db;
-    return { name, command, args, levels, db, bytes: bytes + queuedBytes };
+    const targets = name === "EXEC" ? transaction?.targets : undefined;
+    return { name, command, args, levels, db, bytes: bytes + queuedBytes, targets };
   }
 
   /** Notes that a command was refused before it ran or was queued. That also aborts an open transaction. */
@@ -218,9 +219,11 @@ export class Session {
   }
 
   /** Finds the key of each step. Throws a refusal if any step is not allowed. */
-  targetsOf(plan: Plan, { name, db }: Pick<Call, "name" | "db">): Target[] {
+  targetsOf(plan: Plan, call: Pick<Call, "name" | "db" | "targets">): Target[] {
+    const { name, db } = call;
     const targets = plan.steps.map(({ key, use }) => this.target(db, key, use, plan.name ?? name));
     for (const step of plan.steps) checkLength(step.bytes ?? 0, this.node.edge.limits.valueBytesMax);
+    call.targets = targets;
     return targets;
   }
 

@@ -16,6 +16,7 @@ import { LostUpdates } from "./lost-updates.js";
 import { type NodeView, nodeViews } from "./node-views.js";
 import { Nodes } from "./nodes.js";
 import { Now } from "./now.js";
+import { SlowRequests } from "./slow.js";
 import { withCode } from "./texts.js";
 import { TokenForm } from "./token-form.js";
 
@@ -73,6 +74,7 @@ function screensOf(live: Live, nodes: readonly NodeView[], headline: Headline, i
     { path: "nodes", name: "Nodes", draw: () => h(Nodes, { live, nodes }) },
     { path: "keys", name: "Keys", draw: (address) => h(Keys, { overview, address }) },
     { path: "buckets", name: "Buckets", draw: (address) => bucketsScreen(overview.cluster, address) },
+    { path: "slow", name: "Slow", draw: ([bucket]) => h(SlowRequests, { overview, bucket }) },
     { path: "lost", name: "Lost updates", draw: ([bucket]) => h(LostUpdates, { overview, bucket }) },
     { path: "locks", name: "Locks", draw: () => h(Locks, { overview }) },
     { path: "layout", name: "Layout", draw: () => h(Layout, { nowMs: overview.at }) },

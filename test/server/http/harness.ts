@@ -69,6 +69,7 @@ export class FakeStore implements NodeApi, ReportSource {
   /** The step of the topology that answers name. */
   step = 1;
   readonly self = "n1";
+  waitedFor: NodeApi["waitedFor"] = () => [];
   readonly reads: ReadRequest[] = [];
   readonly writes: WriteRequest[] = [];
   readonly lists: ListRequest[] = [];

@@ -185,6 +185,7 @@ function read(summary: string): Json {
       ...queryParameters("read"),
       headerParameter("If-None-Match", "ETags: the answer is 304 if one of them is that of the value."),
       headerParameter("If-Match", "ETags: the answer is 412 if none of them is that of the value."),
+      headerParameter("Murmur-Late", "A node whose answer the caller has waited for in vain. It is asked last."),
     ],
     responses: {
       // Generated clients send the first JSON type of this list in Accept, and expect what the first entry says.

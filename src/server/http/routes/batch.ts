@@ -88,6 +88,10 @@ function admitted(edge: Edge, parsed: ParsedBatch | Problem): ParsedBatch | Prob
 
 function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: number): void {
   const startedMs = performance.now();
+  edge.slowHttp.describe(response, () => ({
+    operation: "batch",
+    scope: { keys: [...batch.request.writes, ...batch.request.reads] },
+  }));
   edge.reads.batch(batch.request, (outcome) => {
     warnOfSiblings(edge, batch, outcome);
     if (batch.merge) mergeReads(edge, batch.request.reads, outcome.reads, (reads) => finish({ ...outcome, reads }));

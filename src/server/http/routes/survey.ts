@@ -3,6 +3,7 @@
  */
 import { CLUSTER_CONFLICTS, CLUSTER_TOP } from "../reports/survey-reports.js";
 import { ANSWERED, bucketParameter, LIMIT, type Route, route } from "./route.js";
+import { SLOW_ROUTE } from "./slow.js";
 
 export const SURVEY_ROUTES: readonly Route[] = [
   route({
@@ -39,4 +40,5 @@ export const SURVEY_ROUTES: readonly Route[] = [
     problems: ["bad-request"],
     handle: ({ survey, query }) => survey.conflicts(query.bucket, query.limit),
   }),
+  SLOW_ROUTE,
 ];

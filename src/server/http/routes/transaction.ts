@@ -101,6 +101,10 @@ function requestsOf({ reads, checks, writes }: ParsedTransaction): number {
 function run(edge: Edge, response: HttpResponse, transaction: ParsedTransaction, bodyBytes: number): void {
   const { reads, writes, deadlineMs } = transaction;
   const startedMs = performance.now();
+  edge.slowHttp.describe(response, () => ({
+    operation: "transaction",
+    scope: { keys: [...writes, ...reads, ...transaction.checks] },
+  }));
   const end = (result: string): void => {
     edge.leave(bodyBytes, requestsOf(transaction));
     const uses = usesOf(transaction);

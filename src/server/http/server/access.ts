@@ -118,6 +118,13 @@ export class Access {
     return missing === undefined ? undefined : this.refuseRole(token, missing);
   }
 
+  /** Whether a request that was let in has a role. Its lack does not count as a refusal. */
+  hasRole(request: Pick<IncomingMessage, "headers">, needed: Permission): boolean {
+    if (this.authorizationOf(request) === undefined) return true;
+    const token = this.tokenOf(request);
+    return token !== undefined && allows(token, needed);
+  }
+
   /** Calls `refuse` now, or later if the token was wrong. */
   delay({ headers }: Pick<IncomingMessage, "headers">, problem: Problem, refuse: () => void): void {
     const isGuess = problem.code === "unauthorized" && headers.authorization !== undefined;

@@ -8,11 +8,13 @@
  * little, or an overloaded node would do nothing else.
  */
 
+import { performance } from "node:perf_hooks";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Meter } from "../../../core/ports.js";
 import { parseDurationMs } from "../../../util/text.js";
 import { changesBucket, hasKeysInBody } from "../address.js";
 import { Problem } from "../problem.js";
+import { PUBLISH_PATH, type SlowHttp } from "../slow/slow-http.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { ReadBudget } from "./read-budget.js";
 
@@ -216,6 +218,7 @@ export class AdmissionControl {
     private readonly limits: Limits,
     private readonly meter: Meter,
     readBudget: Paced,
+    private readonly slowHttp: SlowHttp,
   ) {
     this.admission = new Admission(limits, readBudget);
     this.refusals = new Refusals(limits);
@@ -225,16 +228,26 @@ export class AdmissionControl {
   /** Calls `serve` or `refuse`, now or a little later. It calls neither if the client has left by then. */
   admit(request: HttpRequest, response: HttpResponse, serve: () => void, refuse: (problem: Problem) => void): void {
     const work = requestKindOf(request.method, request.url as string);
-    if (work === undefined) return serve();
-    if (!this.admission.enter(work)) return this.refuse(request, work, refuse);
+    if (work === undefined) {
+      if (request.url?.startsWith(PUBLISH_PATH)) this.slowHttp.watch(request, response);
+      return serve();
+    }
+    if (!this.admission.enter(work)) {
+      this.slowHttp.watch(request, response);
+      return this.refuse(request, work, refuse);
+    }
     // A request for changes mostly waits. If it counted as pending, the node would seem slow, and refuse others.
     if (work === "many" && changesBucket(request.url as string) !== undefined) {
       this.admission.leave();
+      this.slowHttp.watch(request, response);
       return serve();
     }
+    // This does what `slowHttp.watch` does, without a second listener on the hot path.
+    const startedMs = performance.now();
     response.once("close", () => {
       this.admission.leave();
       this.served++;
+      this.slowHttp.onEnded(request, response, startedMs);
     });
     if (this.admission.pending < PENDING_MANY) return serve();
     const { socket } = request;

@@ -18,6 +18,8 @@ import { gaugeJobs } from "../reports/job-reports.js";
 import type { ReportSource } from "../reports/report-source.js";
 import type { ReadinessReport } from "../reports/reports.js";
 import type { Mergers } from "../sibling-answers.js";
+import { SlowHttp } from "../slow/slow-http.js";
+import { SlowLog } from "../slow/slow-log.js";
 import type { Access } from "./access.js";
 import { BucketMetrics, type Timed } from "./bucket-metrics.js";
 import { BudgetedReads, budgetedMergers } from "./budgeted-reads.js";
@@ -102,6 +104,8 @@ export class Edge {
   readonly answerBatch: AnswerBatch;
   readonly siblingWarnings: SiblingWarnings;
   readonly failures: FailureLog;
+  readonly slowLog: SlowLog = new SlowLog(this);
+  readonly slowHttp: SlowHttp = new SlowHttp(this);
   private readonly bucketMetrics: BucketMetrics;
   private requestsPending = 0;
   private bodyBytesPending = 0;

@@ -30,6 +30,7 @@ import { handleRange } from "../routes/range.js";
 import { Subscriptions } from "../routes/subscriptions.js";
 import { handleTransaction } from "../routes/transaction.js";
 import type { Mergers } from "../sibling-answers.js";
+import { callerIdsOf } from "../slow/slow-http.js";
 import { Survey } from "../survey/survey.js";
 import type { Access } from "./access.js";
 import { createAdmin } from "./admin-app.js";
@@ -95,7 +96,7 @@ const CHECK_INTERVAL_MS = 2_000;
 export function createHttpServer(options: HttpServerOptions): HttpServer {
   const { config, limits, meter, log, nodeConfig: node } = options;
   const edge = edgeOf(options);
-  const admissionControl = new AdmissionControl(limits, meter, edge.readBudget);
+  const admissionControl = new AdmissionControl(limits, meter, edge.readBudget, edge.slowHttp);
   const guard = new BrowserGuard(node, config.security, config.cluster);
   const pipelining = new Pipelining(edge);
   const survey = new Survey(edge, meter);
@@ -263,11 +264,13 @@ function isAllowed(edge: Edge, request: HttpRequest, response: HttpResponse): bo
 }
 
 /** Logs a request once its answer is sent, or its client has left. */
-function logAnswer(log: Log, { method, url: path }: HttpRequest, response: HttpResponse): void {
+function logAnswer(log: Log, request: HttpRequest, response: HttpResponse): void {
+  const { method, url: path } = request;
   const startedMs = performance.now();
   response.once("close", () => {
     const status = response.writableFinished ? response.statusCode : "the client left before its answer";
-    log.debug?.("request", { method, path, status, durationMs: toThousandths(performance.now() - startedMs) });
+    const durationMs = toThousandths(performance.now() - startedMs);
+    log.debug?.("request", { method, path, status, durationMs, ...callerIdsOf(request) });
   });
 }
 

@@ -7,6 +7,7 @@ import type { PeerAnswer, PeerQuestion } from "../../../core/node/node-api.js";
 import type { TypeOf } from "../reports/fields.js";
 import { type IndexesReport, OWN_INDEXES } from "../reports/index-reports.js";
 import { CONFLICTS, TOP } from "../reports/reports.js";
+import { OWN_SLOW, type SlowReport } from "../reports/slow-reports.js";
 import {
   type ClusterConflicts,
   type ClusterTop,
@@ -24,7 +25,7 @@ import { joinIndexes, ownIndexes } from "./indexes.js";
 /** An overview is due each second, and a node that hangs must not hold it up for longer. */
 const PEER_TIMEOUT_MS = 900;
 const TOP_KEYS = 100;
-const SUBJECTS = { vitals: VITALS, top: TOP, conflicts: CONFLICTS, indexes: OWN_INDEXES };
+const SUBJECTS = { vitals: VITALS, top: TOP, conflicts: CONFLICTS, indexes: OWN_INDEXES, slow: OWN_SLOW };
 
 type Subject = keyof typeof SUBJECTS;
 type ReportOf<Of extends Subject> = TypeOf<(typeof SUBJECTS)[Of]>;
@@ -74,6 +75,15 @@ export class Survey {
     return { node: this.edge.node.self, indexes, missing };
   }
 
+  /** The latest slow requests, `itemsMax` of each node at most. */
+  async slow(bucket: string | undefined, itemsMax: number): Promise<SlowReport> {
+    const { reports, missing } = await this.gather("slow", itemsMax, bucket);
+    const all = reports.flatMap((report) => report.requests);
+    const requests = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at));
+    const skipped = reports.reduce((sum, report) => sum + report.skipped, 0);
+    return { node: this.edge.node.self, thresholdMs: this.edge.limits.slowRequestMs, requests, skipped, missing };
+  }
+
   private async gather<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {
     const { self, peers } = this.edge.node;
     const question = { subject, bucket, itemsMax };
@@ -95,6 +105,7 @@ export class Survey {
   /** This node's own report, or undefined if a later release has asked for a subject that this one does not have. */
   private own({ subject, bucket, itemsMax }: PeerQuestion): ReportOf<Subject> | undefined {
     if (subject === "vitals") return this.vitals(itemsMax);
+    if (subject === "slow") return this.edge.slowLog.report(bucket, itemsMax);
     if (subject === "top") return this.edge.reports.top();
     if (subject === "indexes") return ownIndexes(this.edge, bucket);
     return subject === "conflicts" ? this.edge.reports.conflicts(bucket, itemsMax) : undefined;

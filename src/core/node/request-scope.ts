@@ -1,0 +1,36 @@
+/**
+ * What a client's request is about, and which calls to replicas belong to it (rpc/late-calls.ts).
+ */
+
+import { NO_BYTES } from "../../util/bytes.js";
+import { tokenOf } from "../../util/hash.js";
+import { turnKeyOf } from "../agreement/turns/request-turn.js";
+import type { ReadRequest } from "../coordinator/coordinator.js";
+import { encodeRow, orderedToken } from "../replica/rows.js";
+import type { Ring } from "../ring/ring.js";
+import type { CallFilter } from "../rpc/late-calls.js";
+
+/** The calls of requests that name no keys. Those that find keys may go on to read them. */
+const KINDS = {
+  list: ["scan", "read"],
+  find: ["find", "read"],
+  changes: ["journal-read", "scan", "read"],
+  publish: ["publish"],
+} as const;
+
+export type NamedKey = Pick<ReadRequest, "bucket" | "key" | "sort">;
+
+export type RequestScope =
+  | { readonly keys: readonly NamedKey[] }
+  | { readonly work: keyof typeof KINDS; readonly bucket?: string | undefined };
+
+/** So many keys of a request are looked up. They reach all nodes, and more would make a busy node busier. */
+const KEYS_MAX = 256;
+
+export function callFilterOf(scope: RequestScope, ring: Ring): CallFilter {
+  if ("work" in scope) return { rows: [], turns: [], kinds: KINDS[scope.work], bucket: scope.bucket };
+  const rowOf = ({ bucket, key, sort = NO_BYTES }: NamedKey): Uint8Array =>
+    encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
+  const rows = scope.keys.slice(0, KEYS_MAX).map(rowOf);
+  return { rows, turns: rows.map((row) => turnKeyOf(row, false).name), kinds: [], bucket: undefined };
+}

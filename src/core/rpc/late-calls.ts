@@ -1,0 +1,147 @@
+/**
+ * The last calls to replicas that took long, from which a slow request learns whom it has waited for.
+ *
+ * Requests share calls in many ways: coalesced reads and increments, batches, the queues of agreed keys. So a call does
+ * not name its requests. It is found afterwards by its keys and its time, and a fast call leaves nothing behind.
+ */
+
+import { wordAt } from "../../util/bytes.js";
+import type { NodeId } from "../ports.js";
+import { bucketOfRow, TOKEN_OFFSET } from "../replica/rows.js";
+import type { Request } from "./messages.js";
+
+/** A request may consist of several rounds, so a call is late at this share of the time at which a request is slow. */
+export const LATE_SHARE = 0.2;
+const CALLS_MAX = 2048;
+
+export interface SentCall {
+  readonly to: NodeId;
+  readonly request: Request;
+  readonly sentMs: number;
+}
+
+/** The calls that a request makes: those about its rows and turns, and those of its kinds in its bucket or in any. */
+export interface CallFilter {
+  readonly rows: readonly Uint8Array[];
+  readonly turns: readonly string[];
+  readonly kinds: readonly Request["kind"][];
+  readonly bucket: string | undefined;
+}
+
+export interface ReplicaWait {
+  readonly node: NodeId;
+  /** For how long at least one late call to this node was open. */
+  readonly ms: number;
+  /** Whether the node has answered all of these calls. */
+  readonly answered: boolean;
+}
+
+/** What a call is about. It has no bytes of the request, which would keep large buffers alive. */
+interface Subject {
+  readonly bucket: string | undefined;
+  /** Half of the token of each row, or the name of each turn. */
+  readonly names: readonly (number | string)[];
+}
+
+interface LateCall extends Subject {
+  readonly to: NodeId;
+  readonly kind: Request["kind"];
+  readonly sentMs: number;
+  readonly endedMs: number;
+  readonly isAnswered: boolean;
+}
+
+export class LateCalls {
+  private readonly calls: LateCall[] = [];
+  private next = 0;
+
+  constructor(private readonly lateMs: number) {}
+
+  onEnded(sent: SentCall, nowMs: number, isAnswered: boolean): void {
+    const call = this.ifLate(sent, nowMs, isAnswered);
+    if (call === undefined) return;
+    this.calls[this.next] = call;
+    this.next = (this.next + 1) % CALLS_MAX;
+  }
+
+  /** The waits of a request that began at `sinceMs` and ends now, the longest first. */
+  waits(filter: CallFilter, open: Iterable<SentCall>, sinceMs: number, nowMs: number): ReplicaWait[] {
+    // A request may have queued behind an earlier call, but not behind one whose answer nobody has needed.
+    const calls = this.calls.filter(
+      (call) => call.endedMs - sinceMs >= this.lateMs && (call.isAnswered || call.sentMs >= sinceMs),
+    );
+    for (const sent of open) {
+      const call = sent.sentMs >= sinceMs ? this.ifLate(sent, nowMs, false) : undefined;
+      if (call !== undefined) calls.push(call);
+    }
+    const wanted = new Set([...filter.rows.map(nameOf), ...filter.turns]);
+    const isOwn = ({ names, kind, bucket = filter.bucket }: LateCall): boolean =>
+      names.some((name) => wanted.has(name)) || (filter.kinds.includes(kind) && bucket === (filter.bucket ?? bucket));
+    const own = calls.filter(isOwn).sort((one, other) => one.sentMs - other.sentMs);
+    const nodes = [...new Set(own.map(({ to }) => to))];
+    return nodes.map((node) => waitFor(node, own, sinceMs)).sort((one, other) => other.ms - one.ms);
+  }
+
+  private ifLate({ to, request, sentMs }: SentCall, endedMs: number, isAnswered: boolean): LateCall | undefined {
+    const subject = endedMs - sentMs < this.lateMs ? undefined : subjectOf(request);
+    if (subject === undefined) return undefined;
+    return { to, kind: request.kind, bucket: subject.bucket, names: subject.names, sentMs, endedMs, isAnswered };
+  }
+}
+
+/** `calls` are in the order in which they were sent. Time in which several were open counts once. */
+function waitFor(node: NodeId, calls: readonly LateCall[], sinceMs: number): ReplicaWait {
+  const wait = { node, ms: 0, answered: true };
+  let countedMs = sinceMs;
+  for (const { to, sentMs, endedMs, isAnswered } of calls) {
+    if (to !== node) continue;
+    wait.ms += Math.max(0, endedMs - Math.max(countedMs, sentMs));
+    wait.answered &&= isAnswered;
+    countedMs = Math.max(countedMs, endedMs);
+  }
+  return wait;
+}
+
+/** Returns undefined for calls that no client waits for. */
+function subjectOf(request: Request): Subject | undefined {
+  switch (request.kind) {
+    case "read":
+      return ofRows(request.rows);
+    case "merge":
+      return request.cause === "write" || request.cause === "read-repair" ? ofItems(request.entries) : undefined;
+    case "update":
+      return ofItems(request.changes);
+    case "prepare":
+      return ofItems(request.rows);
+    case "accept":
+      return ofItems(request.proposals);
+    case "propose":
+    case "before-clear":
+      return ofRows([request.row]);
+    case "range":
+    case "reverse-range":
+      return ofRows(request.spans.map(({ from }) => from));
+    case "take-turn":
+      return { bucket: undefined, names: request.keys.map(({ name }) => name) };
+    case "scan":
+    case "find":
+      return { bucket: request.bucket, names: [] };
+    case "journal-read":
+    case "publish":
+      return { bucket: undefined, names: [] };
+    default:
+      return undefined;
+  }
+}
+
+function ofItems(items: readonly { readonly row: Uint8Array }[]): Subject {
+  return ofRows(items.map(({ row }) => row));
+}
+
+function ofRows(rows: readonly Uint8Array[]): Subject {
+  return { bucket: rows[0] && bucketOfRow(rows[0]), names: rows.map(nameOf) };
+}
+
+function nameOf(row: Uint8Array): number {
+  return wordAt(row, TOKEN_OFFSET) | 0;
+}

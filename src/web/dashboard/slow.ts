@@ -1,0 +1,77 @@
+/**
+ * The screen of slow requests, with the replicas that each has waited for.
+ */
+import type { SlowReport, SlowRequest } from "#built/server/http/reports/slow-reports.js";
+import type { Overview } from "#built/server/http/reports/survey-reports.js";
+import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
+import { Command } from "../parts/controls.js";
+import { Head, linkTo } from "../parts/shell.js";
+import { counted, grouped } from "../parts/words.js";
+import { queryOf, useReport } from "./api.js";
+import { bucketNames } from "./buckets.js";
+import { type Column, table } from "./table.js";
+import { ago, KeyLink, keyText, MissingNodes, whenLoaded } from "./texts.js";
+
+const EVERY_MS = 3000;
+const LEAD = "The latest of all nodes. Where no replica was late, the time went to the node itself or to its client.";
+
+interface SlowProps {
+  readonly overview: Overview;
+  readonly bucket: string | undefined;
+}
+
+export function SlowRequests({ overview, bucket }: SlowProps): VNode {
+  const report = useReport<SlowReport>(`v1/cluster/slow${queryOf({ bucket })}`, EVERY_MS);
+  const columns: Column<SlowRequest>[] = [
+    { title: "Request", cell: subjectOf },
+    { title: "Took", isNumber: true, cell: ({ ms }) => msText(ms) },
+    { title: "Waited for", cell: waitsOf },
+    { title: "Result", cell: ({ result }) => (result === "left" ? "the client left" : result) },
+    { title: "Through", cell: ({ node, protocol }) => `${node}, ${protocol}` },
+    { title: "Ended", cell: ({ at }) => ago(at, Math.max(overview.at, Date.parse(at))) },
+    { title: "Caller", cell: callerOf },
+  ];
+  const draw = ({ requests, thresholdMs, skipped, missing }: SlowReport) => html`
+    ${requests.length === 0 ? html`<p>None is known.</p>` : table("Slow requests", requests, columns)}
+    <p class="quiet small lacking">
+      A request is slow from ${msText(thresholdMs)} on (<code>slowRequestMs</code>).
+      ${skipped > 0 && ` The nodes have skipped ${counted(skipped, "request")}, because too many came at once.`}
+    </p>
+    ${h(MissingNodes, { missing })}
+  `;
+  const names = bucketNames(overview.cluster);
+  const link = (name: string | undefined) =>
+    html`<a href=${linkTo("slow", ...(name === undefined ? [] : [name]))} aria-current=${name === bucket}>${name ?? "all"}</a>`;
+  return html`
+    ${h(Head, { title: "Slow requests" }, LEAD)}
+    <div class="stack">
+      ${names.length > 1 && html`<nav class="chips" aria-label="Buckets">${[undefined, ...names].map(link)}</nav>`}
+      <div>${whenLoaded(report, draw)}</div>
+    </div>
+    ${h(Command, { text: "murmur slow", why: "lists them in a terminal, and finds one by its id" })}
+  `;
+}
+
+function msText(ms: number): string {
+  return `${grouped(Math.round(ms))}\u00a0ms`;
+}
+
+function subjectOf({ operation, level, buckets, key, keys }: SlowRequest): VNode {
+  const [bucket = ""] = buckets;
+  const name =
+    key === undefined ? html`<span class="mono">${buckets.join(", ")}</span>` : h(KeyLink, { name: { bucket, key } });
+  return html`${operation} ${name}${keys > 1 && ` (${counted(keys, "key")})`}${level && ` at ${level}`}`;
+}
+
+function waitsOf({ waitedFor }: SlowRequest): ComponentChildren {
+  if (waitedFor.length === 0) return undefined;
+  return waitedFor.map(
+    ({ node, ms, answered }) => html`<div><b class="mono">${node}</b> ${msText(ms)}${!answered && ", no answer"}</div>`,
+  );
+}
+
+function callerOf({ requestId, traceparent, clientName, client }: SlowRequest): ComponentChildren {
+  const names = [requestId, traceparent?.split("-")[1] ?? traceparent, clientName].flatMap((name) => name ?? []);
+  if (names.length === 0) return client;
+  return names.map((name) => html`<div class="mono key" title=${client}>${keyText(name)}</div>`);
+}
