@@ -83,6 +83,10 @@ const REQUESTS: Metrics = {
   murmur_redis_errors_total: counter("Error replies to Redis clients, also those among the replies of an EXEC.", {
     code: "the first word, such as TRYAGAIN; timeout: a write that may have been applied; other: a script's own code",
   }),
+  murmur_pages_total: counter("Pages of listings and of queries of indexes that this node coordinated.", {
+    operation: "list, find",
+    result: "ok, or the problem's code",
+  }),
   murmur_slow_requests_total: counter("Requests that took `slowRequestMs` or longer, without long polls."),
   murmur_requests_refused_total: counter("Requests that were refused before any replica was asked.", {
     code: "the problem's code",

@@ -106,6 +106,8 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "get /v1/cluster/events": METRICS,
   "get /v1/cluster/top": ["read", "admin"],
   "get /v1/cluster/conflicts": ["read", "admin"],
+  // The handler asks for roles: see slow.test.ts.
+  "get /v1/cluster/slow": ALL,
   "get /v1/top": ["read", "admin"],
   "get /v1/conflicts": ["read", "admin"],
   "post /v1/hints/flush": ADMINS,

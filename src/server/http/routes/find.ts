@@ -72,7 +72,7 @@ function beginFind(
   edge.reads.find({ bucket, index: name, query, isReverse, after, itemsMax, level, deadlineMs, hedge }, (outcome) => {
     edge.leave(0);
     edge.count("read", bucket, level, outcome.ok ? "ok" : outcome.failure.kind);
-    edge.time("list", bucket, startedMs);
+    edge.recordPage("find", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
     const items = outcome.items.map((item) => itemOf(bucket, item, settings.isAgreed === true));
     const next = outcome.next === undefined ? null : pageTokenOf(scope, outcome.next);

@@ -220,6 +220,12 @@ export class Edge {
     this.time(operation, bucket, startedMs);
   }
 
+  /** Records the result and the duration of a page of a listing, or of a query of an index. */
+  recordPage(operation: "list" | "find", bucket: string, result: string, startedMs: number): void {
+    this.meter.count("murmur_pages_total", { operation, result });
+    this.time("list", bucket, startedMs);
+  }
+
   /** Counts the result of a read or a write, alone or in a batch. `times` is the number of keys with this result. */
   count(operation: "read" | "write", bucket: string, level: Level, result: string, times = 1): void {
     this.meter.count(COUNTER[operation], { level: String(level), result }, times);
