@@ -116,7 +116,7 @@ export const DIRECTED_TRANSACTION_MUTANTS: readonly DirectedMutant[] = [
     name: "writes-drop-records",
     defect: "a single write of the first key loses the record of a commit",
     killedBy: ["core/agreement/transactions/transaction-faults.test", "deletes keep the record"],
-    edits: [{ file: RULES, find: "...content,", replace: "...content, slot: undefined," }],
+    edits: [{ file: RULES, find: "content, { expiresAtMs,", replace: "content, { slot: undefined, expiresAtMs," }],
   },
   {
     name: "verdict-keeps-first-lock",
