@@ -24,6 +24,8 @@ export class QueuedTransaction {
   private readonly items: readonly Item[];
   private readonly lockedChecks: readonly Item[];
   private readonly turn: RequestTurn;
+  /** The items of which this node had a later version than their conditions name, when the request came. */
+  private outdated: readonly Item[] = [];
 
   /** `done` is called exactly once. */
   constructor(
@@ -46,7 +48,8 @@ export class QueuedTransaction {
       const seenUs = seenUsOf(wanted.condition) ?? 0;
       return seenUs > 0 && seenUs < this.parts.versionHere(row).timeUs;
     };
-    if (this.items.some(isOutdated)) this.refuseWithoutLocks();
+    this.outdated = this.items.filter(isOutdated);
+    if (this.outdated.length > 0) this.refuseWithoutLocks();
     else this.awaitTurn();
   }
 
@@ -80,12 +83,14 @@ export class QueuedTransaction {
 
   /** Tests the conditions by reading, since one seems to fail. In any case but a plain refusal, an attempt decides. */
   private refuseWithoutLocks(): void {
-    const { id, isFirst, first, beganMs } = this.call;
+    const { id, isFirst, first, beganMs, caller } = this.call;
     const time = this.refusingTime();
     this.turn.ignoreVersions();
     // A read does not show whether a write is fenced, which its client must hear first.
     if (this.items.some(({ wanted }) => wanted.fence !== undefined)) return this.awaitTurn();
-    this.findUnmet(this.items, time, (failed) => {
+    // A named call reads all its keys again, so one unmet condition tells it enough.
+    const tested = caller !== undefined && this.outdated.length > 0 ? this.outdated.slice(0, 1) : this.items;
+    this.findUnmet(tested, time, (failed) => {
       if (failed.length === 0) return time.isMostlyOver ? this.done(CONTENDED) : this.awaitTurn();
       if (id === undefined) return this.refuse(failed);
       // The call itself may have made the later versions. And no other attempt of it may commit after this refusal.
@@ -117,7 +122,9 @@ export class QueuedTransaction {
     const refusal = refusalWith(failed) as Failed;
     // Who finds a name taken does not try again, and Redis' commands have turns of their own (server/redis/key-turns.ts).
     const mayRunAgain = ({ wanted }: Item) => this.call.caller !== undefined || wanted.condition.kind === "versions";
-    const lost = this.items.filter((item) => isAmong(failed, item) && mayRunAgain(item));
+    const lost = this.items.filter(
+      (item) => (isAmong(failed, item) || this.outdated.includes(item)) && mayRunAgain(item),
+    );
     if (lost.length === 0 || failed.some(({ kind }) => kind === "fenced")) this.done(refusal);
     else this.turn.awaitNextRun(refusal, lost.map(keyOf), this.done);
   }
