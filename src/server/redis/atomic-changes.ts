@@ -16,8 +16,8 @@ import type { View } from "../../core/crdt/lattice.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Claim } from "../http/server/read-budget.js";
+import { retryConflicts } from "../queues/conflict-retries.js";
 import { type Step, withReplyLimit } from "./command.js";
-import { retryConflicts } from "./conflict-retries.js";
 import type { DeferredReply, Draft } from "./draft.js";
 import {
   hasScript,
@@ -29,7 +29,7 @@ import {
   versionIn,
 } from "./key-changes.js";
 import type { Target } from "./keyspace.js";
-import type { NodeRequests } from "./node-requests.js";
+import { conflictErrors, type NodeRequests } from "./node-requests.js";
 import { asRefusal, type Refusal, type Reply, sizeOf, unsupported } from "./reply.js";
 import { keepPart } from "./reply-room.js";
 import type { Statistics } from "./statistics.js";
@@ -38,6 +38,7 @@ const LIMITS = `at most ${TRANSACTION_KEYS_MAX} keys, and writes at most ${TRANS
 export const TOO_LARGE: Refusal = unsupported(`an atomic change has ${LIMITS}`);
 /** The longest pause before the first retry. It grows with each try. */
 const PAUSE_MS = 5;
+const CONFLICTS = conflictErrors("these keys");
 
 /** A key that WATCH has named, with the version that it had then. */
 export interface Watched {
@@ -95,7 +96,7 @@ export class AtomicChanges {
     if (!changes.some(mayWrite)) return this.tryOnce(changes, claims);
     const turn = this.changes.turns.begin(keysOfAll(changes).map(({ id }) => id));
     const deadlineMs = this.edge.limits.requestDeadlineMs;
-    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, what: "these keys" }, () =>
+    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () =>
       this.tryOnce(changes, claims),
     );
   }

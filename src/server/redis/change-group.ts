@@ -4,6 +4,7 @@
 
 import type { Limits } from "../../core/config/limits.js";
 import { type Account, Claim } from "../http/server/read-budget.js";
+import { type GroupMember, WaitingGroup } from "../queues/waiting-group.js";
 import { type AtomicChange, type AtomicChanges, keysOfAll } from "./atomic-changes.js";
 import { FailureRefusal } from "./node-requests.js";
 import { Refusal, type Reply } from "./reply.js";
@@ -20,10 +21,8 @@ export interface QueuedChange extends AtomicChange {
   readonly bytes: number;
 }
 
-interface Member extends QueuedChange {
-  readonly untilMs: number;
+interface Member extends QueuedChange, GroupMember {
   readonly resolve: (replies: Reply[] | undefined) => void;
-  readonly reject: (thrown: unknown) => void;
 }
 
 interface GroupParts {
@@ -33,29 +32,17 @@ interface GroupParts {
   readonly queueOf: (id: string) => readonly { readonly account: Account }[];
 }
 
-export class ChangeGroup {
-  /** The ids of the keys in whose queues the group has a place. */
-  readonly ids: Set<string> = new Set();
+export class ChangeGroup extends WaitingGroup<Member> {
   readonly sessions: Set<number> = new Set();
-  bytes = 0;
-  private readonly members: Member[] = [];
-  private freeKeys = 0;
-  private onEnded = (): void => {};
-  readonly ended: Promise<void> = new Promise((resolve) => {
-    this.onEnded = resolve;
-  });
 
   constructor(
     private readonly parts: GroupParts,
-    /** Groups stand in all queues in the order of their numbers, so no two wait for each other. */
-    readonly number: number,
+    number: number,
     readonly account: Account,
     /** Whether the group only reads, so that it may run beside others that do. */
     readonly isShared: boolean,
-  ) {}
-
-  get hasBegun(): boolean {
-    return this.freeKeys === this.ids.size;
+  ) {
+    super(number);
   }
 
   add(change: QueuedChange): Promise<Reply[] | undefined> {
@@ -66,36 +53,16 @@ export class ChangeGroup {
     return new Promise((resolve, reject) => this.members.push({ ...change, untilMs, resolve, reject }));
   }
 
-  /** Tells the group that one more of its keys is free. Resolves when all its changes have ended. */
-  take(): Promise<void> {
-    this.freeKeys++;
-    if (this.hasBegun) void this.run().then(this.onEnded);
-    return this.ended;
+  protected hasChangedNothing(thrown: unknown): boolean {
+    return thrown instanceof FailureRefusal ? !thrown.failure.mayHaveApplied : thrown instanceof Refusal;
   }
 
-  /** No change is refused for the size, the keys or the script of another: after a refusal, half as many try. */
-  private async run(): Promise<void> {
-    const { members } = this;
-    let countMax = members.length;
-    for (this.refuseLate(); members.length > 0; this.refuseLate()) {
-      const count = Math.min(countMax, members.length);
-      try {
-        await this.runFirst(count);
-        countMax = 2 * count;
-      } catch (thrown) {
-        if (count > 1 && hasChangedNothing(thrown)) countMax = Math.ceil(count / 2);
-        else for (const { reject } of members.splice(0, count)) reject(thrown);
-      }
-    }
-  }
-
-  private refuseLate(): void {
-    const nowMs = performance.now();
-    while ((this.members[0]?.untilMs ?? nowMs) < nowMs) this.members.shift()?.reject(WAITED_TOO_LONG);
+  protected lateRefusal(): Refusal {
+    return WAITED_TOO_LONG;
   }
 
   /** Each member leaves the group when it has ended, so that its replies are not kept. */
-  private async runFirst(count: number): Promise<void> {
+  protected async runFirst(count: number): Promise<void> {
     const { members, parts } = this;
     const changes = members.slice(0, count);
     const { account } = changes[0] as Member;
@@ -114,8 +81,4 @@ export class ChangeGroup {
       release(claims);
     }
   }
-}
-
-function hasChangedNothing(thrown: unknown): boolean {
-  return thrown instanceof FailureRefusal ? !thrown.failure.mayHaveApplied : thrown instanceof Refusal;
 }

@@ -16,14 +16,14 @@ import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from ".
 import { LargeKeyWarnings } from "../../core/replica/large-keys.js";
 import type { Edge } from "../http/server/edge.js";
 import type { Claim } from "../http/server/read-budget.js";
+import { retryConflicts } from "../queues/conflict-retries.js";
+import { KeyTurns } from "../queues/key-turns.js";
 import type { Step } from "./command.js";
-import { retryConflicts } from "./conflict-retries.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
 import { contentBesideExpiry, editedJsonOf, lazyValueIn } from "./json-entries.js";
-import { KeyTurns } from "./key-turns.js";
 import type { Target } from "./keyspace.js";
-import { FailureRefusal, type NodeRequests } from "./node-requests.js";
+import { conflictErrors, FailureRefusal, type NodeRequests } from "./node-requests.js";
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
 import { keepPart } from "./reply-room.js";
 import type { Statistics } from "./statistics.js";
@@ -50,6 +50,7 @@ export interface Job {
 export const UNREAD: View = { contents: [], context: EMPTY_CONTEXT };
 /** The longest pause before the first retry after another node has changed the key first. It grows with each try. */
 const PAUSE_MS = 2;
+const CONFLICTS = conflictErrors("this key");
 /** The commands on a collection with more bytes than this run in time slices. */
 const LARGE_BYTES = 16 * 1024;
 /** No further job on a large collection joins those whose replies have so many bytes, since all are encoded in one turn. */
@@ -74,7 +75,7 @@ export class KeyChanges {
     private readonly counts: Pick<Statistics, "countReads">,
   ) {
     const { meter, log } = edge;
-    this.turns = new KeyTurns(edge.node.pubsub, edge.limits);
+    this.turns = new KeyTurns(edge.node.pubsub, edge.limits, "turns on keys");
     this.largeKeys = new LargeKeyWarnings({ meter, log, clock: { nowMs: () => performance.now() } });
   }
 
@@ -86,7 +87,7 @@ export class KeyChanges {
     if (target.kind !== "agreed" || jobs[0]?.write === undefined) return this.tryOnce(target, jobs);
     const turn = this.turns.begin([target.id]);
     const deadlineMs = this.edge.limits.requestDeadlineMs;
-    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, what: "this key" }, () => this.tryOnce(target, jobs));
+    return retryConflicts({ turn, deadlineMs, pauseMs: PAUSE_MS, errors: CONFLICTS }, () => this.tryOnce(target, jobs));
   }
 
   private async tryOnce(target: Target, jobs: readonly Job[]): Promise<(Reply[] | undefined)[]> {

@@ -5,8 +5,8 @@
 
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
-import { TransientMap } from "../../util/transient-map.js";
 import type { Account } from "../http/server/read-budget.js";
+import { KeyQueues } from "../queues/key-queues.js";
 import { type AtomicChanges, keysOf, mayWrite } from "./atomic-changes.js";
 import { ChangeGroup, type QueuedChange, WAITED_TOO_LONG } from "./change-group.js";
 import { hasScript, type Job, type KeyChanges } from "./key-changes.js";
@@ -34,11 +34,9 @@ const CROWDED_ENTRIES = 2048;
 const ENTRIES_MAX = 16_384;
 
 export class KeyQueue {
-  /** The entries of all queues, and those that are running. */
-  private entries = 0;
-  private readonly queues = new TransientMap<string, Entry[]>();
-  /** The last group in the queue of each key, until that queue is empty. */
-  private readonly lastGroups = new TransientMap<string, ChangeGroup>();
+  private readonly queues = new KeyQueues<Target, ChangeGroup, Waiting>((target, queue) => this.runNext(target, queue));
+  /** The keys of changes that have joined a group, and so have no entries of their own. */
+  private joinedKeys = 0;
   private groups = 0;
 
   constructor(
@@ -47,11 +45,11 @@ export class KeyQueue {
   ) {}
 
   get isCrowded(): boolean {
-    return this.entries >= CROWDED_ENTRIES;
+    return this.queues.entries + this.joinedKeys >= CROWDED_ENTRIES;
   }
 
   get isFull(): boolean {
-    return this.entries >= ENTRIES_MAX;
+    return this.queues.entries + this.joinedKeys >= ENTRIES_MAX;
   }
 
   /**
@@ -62,7 +60,7 @@ export class KeyQueue {
     const hasDeadline = target.kind === "agreed" && job.write !== undefined && (job.steps.length > 1 || hasScript(job));
     const untilMs = hasDeadline ? performance.now() + this.limits.requestDeadlineMs : undefined;
     return new Promise((resolve, reject) =>
-      this.enqueue(target, { job, untilMs, account: job.claim.account, resolve, reject }),
+      this.queues.enqueue(target, { job, untilMs, account: job.claim.account, resolve, reject }),
     );
   }
 
@@ -70,30 +68,23 @@ export class KeyQueue {
   async addToAll(change: QueuedChange, maker: Pick<AtomicChanges, "make">): Promise<Reply[] | undefined> {
     const targets = keysOf(change);
     const group = this.groupToJoin(change, targets) ?? this.newGroup(change, maker);
-    const lacking = targets.filter(({ id }) => !group.ids.has(id));
-    for (const target of lacking) {
-      group.ids.add(target.id);
-      this.lastGroups.set(target.id, group);
-      this.enqueue(target, group);
-    }
-    const joined = targets.length - lacking.length;
-    this.entries += joined;
+    const joined = targets.filter(({ id }) => group.ids.has(id)).length;
+    this.queues.place(group, targets);
+    this.joinedKeys += joined;
     try {
       return await group.add(change);
     } finally {
-      this.entries -= joined;
+      this.joinedKeys -= joined;
     }
   }
 
-  /** Only the youngest group of these keys can be joined, since only it may stand last in all their queues. */
   private groupToJoin(change: QueuedChange, targets: readonly Target[]): ChangeGroup | undefined {
-    const [group] = targets.flatMap(({ id }) => this.lastGroups.get(id) ?? []).sort((a, b) => b.number - a.number);
-    if (group === undefined || group.hasBegun || group.isShared || !mayWrite(change)) return undefined;
+    const group = this.queues.groupToJoin(targets, TRANSACTION_KEYS_MAX);
+    if (group === undefined || group.isShared || !mayWrite(change)) return undefined;
+    if (group.bytes + change.bytes > this.limits.valueBytesMax) return undefined;
     const common = targets.filter(({ id }) => group.ids.has(id));
-    const keys = group.ids.size + targets.length - common.length;
-    if (keys > TRANSACTION_KEYS_MAX || group.bytes + change.bytes > this.limits.valueBytesMax) return undefined;
     const overtakesOwnJob = ({ id }: Target) => {
-      const queue = this.queues.get(id) ?? [];
+      const queue = this.queues.waitingFor(id);
       return queue
         .slice(queue.lastIndexOf(group) + 1)
         .some((entry) => "job" in entry && entry.job.session === change.session);
@@ -102,37 +93,14 @@ export class KeyQueue {
   }
 
   private newGroup(change: QueuedChange, maker: Pick<AtomicChanges, "make">): ChangeGroup {
-    const parts = { maker, limits: this.limits, queueOf: (id: string) => this.queues.get(id) ?? [] };
+    const parts = { maker, limits: this.limits, queueOf: (id: string) => this.queues.waitingFor(id) };
     return new ChangeGroup(parts, this.groups++, change.account, !mayWrite(change));
-  }
-
-  private enqueue(target: Target, entry: Entry): void {
-    this.entries++;
-    const queue = this.queues.get(target.id);
-    if (queue !== undefined) return void queue.push(entry);
-    const first = [entry];
-    this.queues.set(target.id, first);
-    // The rest of a pipeline may have more for this key.
-    queueMicrotask(() => this.work(target, first));
   }
 
   versionOf(target: Target): Promise<string> {
     return this.changes.versionOf(target);
   }
 
-  private async work(target: Target, queue: Entry[]): Promise<void> {
-    while (queue.length > 0) {
-      const before = queue.length;
-      const ended = this.runNext(target, queue);
-      const taken = before - queue.length;
-      await ended;
-      this.entries -= taken;
-    }
-    this.queues.delete(target.id);
-    this.lastGroups.delete(target.id);
-  }
-
-  /** This is apart from `work`, whose variables would keep an entry and its replies alive after their end. */
   private runNext(target: Target, queue: Entry[]): Promise<unknown> {
     if ("job" in (queue[0] as Entry)) return this.run(target, this.takeAlike(queue));
     return Promise.all(takeGroups(queue).map((group) => group.take()));
@@ -180,7 +148,7 @@ export class KeyQueue {
     if (together.length === 0) return true;
     const jobs = together.map(({ job }) => job);
     const claims = jobs.map(({ claim }) => claim);
-    const blocked = [together, this.queues.get(target.id) ?? []];
+    const blocked = [together, this.queues.waitingFor(target.id)];
     for (const claim of claims) claim.blocked = blocked;
     try {
       const replies = await this.changes.make(target, jobs);

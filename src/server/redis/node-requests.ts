@@ -27,6 +27,7 @@ import { resultOf } from "../http/routes/read-key.js";
 import { noRoom, sizeOfRead, sizeOfViews } from "../http/server/budgeted-reads.js";
 import type { Edge } from "../http/server/edge.js";
 import { Claim, type FetchPlan } from "../http/server/read-budget.js";
+import type { ConflictErrors } from "../queues/conflict-retries.js";
 import type { Target } from "./keyspace.js";
 import { Refusal, UNSUPPORTED } from "./reply.js";
 import { roomWaitMs } from "./reply-room.js";
@@ -52,6 +53,13 @@ export class FailureRefusal extends Refusal {
         : `${CODES[kind] ?? UNSUPPORTED} ${sentence}`,
     );
   }
+}
+
+export function conflictErrors(what: "this key" | "these keys"): ConflictErrors {
+  return {
+    isConflict: (thrown) => thrown instanceof FailureRefusal && thrown.failure.kind === "unmet",
+    lastingConflict: () => new Refusal(`TRYAGAIN others changed ${what} all the time`),
+  };
 }
 
 /** Collects requests until the event loop has read all sockets. */

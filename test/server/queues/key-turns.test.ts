@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { Subscriber } from "../../../src/core/pubsub/pubsub.js";
-import { KeyTurns } from "../../../src/server/redis/key-turns.js";
+import { KeyTurns } from "../../../src/server/queues/key-turns.js";
 
 test("a change that has lost goes before later ones of other nodes, until it ends or its ticket lapses", async (context) => {
   context.mock.timers.enable({ apis: ["setTimeout"] });
@@ -16,7 +16,7 @@ test("a change that has lost goes before later ones of other nodes, until it end
       for (const onMessage of inboxes) onMessage({ channel, bytes });
     },
   };
-  const nodes = [1, 2, 3].map(() => new KeyTurns(pubsub, { requestDeadlineMs: 2000 }));
+  const nodes = [1, 2, 3].map(() => new KeyTurns(pubsub, { requestDeadlineMs: 2000 }, "turns"));
   const running: string[] = [];
   const begin = async (name: string, node: number, keys: string[], hasLost = false) => {
     const turn = (nodes[node] as KeyTurns).begin(keys);

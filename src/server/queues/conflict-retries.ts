@@ -3,21 +3,26 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { KeyTurn } from "./key-turns.js";
-import { FailureRefusal } from "./node-requests.js";
-import { Refusal } from "./reply.js";
+
+/** How a protocol's errors express conflicts. */
+export interface ConflictErrors {
+  isConflict(thrown: unknown): boolean;
+  /** Makes what is thrown if the change has lost until its deadline. */
+  lastingConflict(): unknown;
+}
 
 interface ConflictRetries {
   readonly turn: KeyTurn;
   readonly deadlineMs: number;
   /** The longest pause before the first retry. It grows with each try, up to `GROWTH_MAX` times. */
   readonly pauseMs: number;
-  readonly what: "this key" | "these keys";
+  readonly errors: ConflictErrors;
 }
 
 const GROWTH_MAX = 8;
 
 export async function retryConflicts<Result>(
-  { turn, deadlineMs, pauseMs, what }: ConflictRetries,
+  { turn, deadlineMs, pauseMs, errors }: ConflictRetries,
   tryOnce: () => Promise<Result>,
 ): Promise<Result> {
   const untilMs = performance.now() + deadlineMs;
@@ -27,8 +32,8 @@ export async function retryConflicts<Result>(
       try {
         return await tryOnce();
       } catch (thrown) {
-        if (!(thrown instanceof FailureRefusal && thrown.failure.kind === "unmet")) throw thrown;
-        if (performance.now() > untilMs) throw new Refusal(`TRYAGAIN others changed ${what} all the time`);
+        if (!errors.isConflict(thrown)) throw thrown;
+        if (performance.now() > untilMs) throw errors.lastingConflict();
         await pause(Math.random() * pauseMs * Math.min(tries, GROWTH_MAX));
       }
     }

@@ -14,7 +14,6 @@ import type { PubSubApi } from "../../core/pubsub/pubsub.js";
 import { textOf, utf8 } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
 
-const INBOX = "turns on keys";
 /** A ticket lapses after this time, because its node may have died. */
 const TICKET_MS_MAX = 1000;
 
@@ -41,8 +40,10 @@ export class KeyTurns {
   constructor(
     private readonly pubsub: Pick<PubSubApi, "keepInbox" | "sendToInbox">,
     private readonly limits: Pick<Limits, "requestDeadlineMs">,
+    /** Each protocol has an inbox of its own, under the same name at all nodes. */
+    private readonly inbox: string,
   ) {
-    pubsub.keepInbox(INBOX, ({ bytes }) => {
+    pubsub.keepInbox(inbox, ({ bytes }) => {
       const ticket = TICKET.safeParse(tryParseJson(textOf(bytes) ?? "")).data;
       if (ticket !== undefined) this.onTicket(ticket);
     });
@@ -66,7 +67,7 @@ export class KeyTurns {
 
   /** Sends a ticket to all nodes, including this one. */
   private send(ticket: Ticket): void {
-    this.pubsub.sendToInbox(INBOX, utf8(JSON.stringify(ticket)), () => {});
+    this.pubsub.sendToInbox(this.inbox, utf8(JSON.stringify(ticket)), () => {});
   }
 
   private onTicket(ticket: Ticket): void {
