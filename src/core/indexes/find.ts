@@ -22,6 +22,7 @@ import {
   type Failure,
   failureBeforeSending,
   isAgreed,
+  locate,
   type ReadOutcome,
   type ReadRequest,
   refusalOf,
@@ -32,7 +33,7 @@ import { keyOfRow, positionAfter, sortOfRow } from "../replica/rows.js";
 import type { IndexEntries, KeptIndex } from "./index-entries.js";
 import { type Candidate, type IndexScanParts, type JoinedEntries, scanIndex } from "./index-scan.js";
 import { boundsOf, type IndexQuery, jsonOfContent, matches, type TermBounds, termOf } from "./terms.js";
-import { tuplesOf } from "./tuples.js";
+import { type Tuple, tuplesOf } from "./tuples.js";
 
 export interface FindParts extends IndexScanParts {
   readonly indexEntries: Pick<IndexEntries, "indexesOf">;
@@ -47,6 +48,8 @@ export interface FindRequest extends Pick<ReadRequest, "bucket" | "level" | "dea
   readonly isReverse: boolean;
   /** The `next` of the page before. Other bytes do no harm. */
   readonly after: Uint8Array | undefined;
+  /** In place of `after`: the entry that this key or cell has with this tuple, or would have. */
+  readonly afterEntry?: (Pick<ReadRequest, "key" | "sort"> & { readonly tuple: Tuple }) | undefined;
   readonly itemsMax: number;
 }
 
@@ -79,7 +82,10 @@ export function find(parts: FindParts, request: FindRequest, done: (outcome: Fin
   if (parts.lostData.coversAnyOf(parts.ring.placementOf(bucket))) {
     return refuse(failureBeforeSending("data-lost", level, DATA_LOST_DETAIL));
   }
-  new FindPath(parts, request, index, done).nextRound();
+  const entry = request.afterEntry;
+  const after =
+    entry && Buffer.concat([termOf(index.parsedFields, entry.tuple), locate(parts, { ...entry, bucket }).row]);
+  new FindPath(parts, after ? { ...request, after } : request, index, done).nextRound();
 }
 
 class FindPath {

@@ -1,0 +1,121 @@
+/**
+ * What a put, an update, a delete or a condition check does with one item, be it alone, in a batch or in a transaction.
+ */
+import type { Delete, Put } from "../../../core/crdt/operation.js";
+import { utf8 } from "../../../util/bytes.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
+import { DynamoError, invalid } from "../errors.js";
+import { holds } from "../expressions/condition.js";
+import type { Expressions } from "../expressions/request.js";
+import { applyUpdate, checkKeyUntouched, createsItem } from "../expressions/update.js";
+import type { Call } from "../operation.js";
+import type { Table } from "../tables/table.js";
+import { ITEM_BYTES_MAX, itemBytes } from "../values/size.js";
+import type { Item } from "../values/value.js";
+import type { Change, Edit, Target } from "./changes.js";
+import { type Address, addressOfItem, addressOfKey, checkIndexKeys, pick } from "./keys.js";
+
+export type ActionKind = "Put" | "Update" | "Delete" | "ConditionCheck";
+
+export interface ActionRequest {
+  readonly Item?: Item;
+  readonly Key?: Item;
+  readonly ReturnValuesOnConditionCheckFailure?: "ALL_OLD" | "NONE";
+}
+
+export const CONDITION_FAILED = "ConditionalCheckFailedException";
+const DELETE: Delete = { kind: "delete" };
+
+export function putOf(item: Item, expiresAtMs?: number): Put {
+  return { kind: "put", contentType: JSON_TYPE, value: utf8(JSON.stringify(item)), expiresAtMs };
+}
+
+export function unedited(before: Item | undefined): Edit {
+  return { before, after: before, op: undefined };
+}
+
+/** The constructor checks all that does not depend on the stored item. By itself, an action is a change with one target. */
+export class Action implements Target, Change {
+  /** The item of a put, and otherwise the key. */
+  readonly given: Item;
+  readonly address: Address;
+  readonly isBlind: boolean;
+  readonly targets: readonly Target[] = [this];
+  readonly bytes: number;
+  private readonly returnsFailedItem: boolean;
+  private readonly valueBytesMax: number;
+  private readonly put: Put | undefined;
+
+  /** `needsOld` says that the answer depends on the item that is replaced. */
+  constructor(
+    call: Call,
+    readonly table: Table,
+    private readonly kind: ActionKind,
+    request: ActionRequest,
+    private readonly expressions: Partial<Expressions>,
+    needsOld: boolean,
+  ) {
+    const given = (request.Item ?? request.Key) as Item;
+    this.given = given;
+    this.bytes = call.bodyBytes;
+    this.valueBytesMax = call.edge.limits.valueBytesMax;
+    this.returnsFailedItem = request.ReturnValuesOnConditionCheckFailure === "ALL_OLD";
+    if (this.returnsFailedItem) call.requireRole("read", table.name);
+    this.address = kind === "Put" ? addressOfItem(table, given) : addressOfKey(table, given);
+    this.isBlind = !needsOld && kind !== "Update" && expressions.condition === undefined;
+    if (expressions.update !== undefined) checkKeyUntouched(expressions.update, Object.keys(given));
+    this.put = kind === "Put" ? this.checkedPut(given) : undefined;
+  }
+
+  evaluate(items: readonly (Item | undefined)[]): readonly Edit[] {
+    return [this.edit(items[0])];
+  }
+
+  edit(before: Item | undefined): Edit {
+    const { kind, given } = this;
+    const { condition, update } = this.expressions;
+    if (condition !== undefined && !holds(condition, before)) {
+      throw new DynamoError(
+        CONDITION_FAILED,
+        "The conditional request failed",
+        this.returnsFailedItem ? { Item: before } : {},
+      );
+    }
+    if (kind === "Put") return { before, after: given, op: this.put };
+    if (kind === "Delete") return { before, after: undefined, op: this.isBlind || before ? DELETE : undefined };
+    if (kind === "ConditionCheck" || (before === undefined && update && !createsItem(update))) return unedited(before);
+    const base = before ?? given;
+    const after = update === undefined ? base : applyUpdate(update, base);
+    return { before, after, op: this.checkedPut(after, before ?? {}) };
+  }
+
+  private checkedPut(item: Item, before?: Item): Put {
+    checkIndexKeys(this.table, item, before);
+    if (itemBytes(item) > ITEM_BYTES_MAX) {
+      throw invalid(`Item size ${before ? "to update " : ""}has exceeded the maximum allowed size`);
+    }
+    const put = putOf(item);
+    if (put.value.length <= this.valueBytesMax) return put;
+    const sizes = `its JSON has ${put.value.length} bytes, and the cluster's limit valueBytesMax is ${this.valueBytesMax}`;
+    throw invalid(`Item size has exceeded the maximum allowed size: ${sizes}`);
+  }
+}
+
+/**
+ * The `ItemCollectionMetrics` of each table with a local index. Programs watch them to stay below DynamoDB's limit of a
+ * collection. There is no such limit here, so the estimate is always the lowest.
+ */
+export function collectionMetricsOf(
+  request: { readonly ReturnItemCollectionMetrics?: "SIZE" | "NONE" },
+  actions: readonly Action[],
+): Record<string, object[]> | undefined {
+  if (request.ReturnItemCollectionMetrics !== "SIZE") return undefined;
+  const byTable = new Map<string, Map<string, object>>();
+  for (const { table, given } of actions) {
+    if (table.indexes.every(({ isGlobal }) => isGlobal)) continue;
+    const metrics = { ItemCollectionKey: pick(given, [table.partitionKey.name]), SizeEstimateRangeGB: [0, 1] };
+    byTable.set(table.name, (byTable.get(table.name) ?? new Map()).set(JSON.stringify(metrics), metrics));
+  }
+  if (byTable.size === 0) return undefined;
+  return Object.fromEntries(Array.from(byTable, ([name, metrics]) => [name, [...metrics.values()]]));
+}

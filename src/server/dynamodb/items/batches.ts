@@ -1,0 +1,149 @@
+/**
+ * BatchGetItem and BatchWriteItem. A batch is checked as a whole before any of it runs. The items that fail then are
+ * returned as unprocessed, unless all have failed.
+ */
+import type { ReadOutcome } from "../../../core/coordinator/coordinator.js";
+import { DynamoError, excerpt, invalid } from "../errors.js";
+import { GET_MEMBERS } from "../expressions/parameters.js";
+import { type Projection, project } from "../expressions/projection.js";
+import { expressionsOf } from "../expressions/request.js";
+import type { Call, Input, Output } from "../operation.js";
+import { attributes, flag, list, map, required, structure, type TypeOf, validate } from "../shapes.js";
+import type { Table } from "../tables/table.js";
+import { isObject } from "../values/check.js";
+import type { Item } from "../values/value.js";
+import { Action, collectionMetricsOf } from "./actions.js";
+import { capacityFor, sizeOf } from "./capacity.js";
+import { type Cells, itemIn } from "./cells.js";
+import type { Changes, Edit } from "./changes.js";
+import { NodeFailure } from "./failures.js";
+import { type Address, addressOfKey, hasDuplicates } from "./keys.js";
+import { ReturnConsumedCapacity, ReturnItemCollectionMetrics, tableNameOrArn } from "./members.js";
+
+const READS_MAX = 100;
+const WRITES_MAX = 25;
+const DUPLICATES = "Provided list of item keys contains duplicates";
+
+const TABLE_READS = structure({ Keys: required(list(attributes, { min: 1 })), ConsistentRead: flag, ...GET_MEMBERS });
+const BATCH_GET = structure({
+  RequestItems: required(map(TABLE_READS, { key: tableNameOrArn, max: READS_MAX })),
+  ReturnConsumedCapacity,
+});
+const WRITE = structure({
+  PutRequest: structure({ Item: required(attributes) }),
+  DeleteRequest: structure({ Key: required(attributes) }),
+});
+const BATCH_WRITE = structure({
+  RequestItems: required(map(list(WRITE), { key: tableNameOrArn, max: WRITES_MAX })),
+  ReturnConsumedCapacity,
+  ReturnItemCollectionMetrics,
+});
+
+/** The part of a BatchGetItem for one table, which it names by `name`. */
+interface TableReads {
+  readonly name: string;
+  readonly table: Table;
+  readonly request: TypeOf<typeof TABLE_READS>;
+  readonly projection: Projection | undefined;
+  readonly found: Item[];
+  readonly unprocessed: Item[];
+}
+
+export async function batchGetItem(cells: Cells, input: Input, call: Call): Promise<Output> {
+  checkCounts(input, "BatchGetItem", READS_MAX, countOfReads);
+  const batch = validate(BATCH_GET, input);
+  const parts: TableReads[] = [];
+  for (const [name, request] of Object.entries(batch.RequestItems)) {
+    const { projection } = expressionsOf(request, GET_MEMBERS);
+    parts.push({ name, table: await call.table(name, "read"), request, projection, found: [], unprocessed: [] });
+  }
+  const reads = parts.flatMap((part) =>
+    part.request.Keys.map((given) => ({ ...addressOfKey(part.table, given), given, part })),
+  );
+  if (hasDuplicates(reads)) throw invalid(DUPLICATES);
+  const isConsistent = ({ part }: Address & { part: TableReads }) => part.request.ConsistentRead === true;
+  const outcomes = await cells.asRequests(reads.length, () => cells.readMany(reads, isConsistent));
+  if (outcomes[0]?.ok === false && !outcomes.some(({ ok }) => ok)) throw new NodeFailure(outcomes[0].failure);
+  const capacity = capacityFor(batch);
+  for (const [at, read] of reads.entries()) {
+    const { table, projection, found, unprocessed } = read.part;
+    const outcome = outcomes[at] as ReadOutcome;
+    const item = outcome.ok ? itemIn(outcome.view) : undefined;
+    if (item !== undefined) found.push(projection ? project(projection, item) : item);
+    if (outcome.ok) capacity?.addRead(table, sizeOf(item), isConsistent(read));
+    else unprocessed.push(read.given);
+  }
+  const left = parts.filter(({ unprocessed }) => unprocessed.length > 0);
+  return {
+    Responses: Object.fromEntries(parts.map(({ name, found }) => [name, found])),
+    UnprocessedKeys: Object.fromEntries(left.map((part) => [part.name, { ...part.request, Keys: part.unprocessed }])),
+    ConsumedCapacity: capacity?.reports(),
+  };
+}
+
+export async function batchWriteItem(changes: Changes, input: Input, call: Call): Promise<Output> {
+  checkCounts(input, "BatchWriteItem", WRITES_MAX, countOfWrites);
+  const batch = validate(BATCH_WRITE, input);
+  const capacity = capacityFor(batch);
+  const writes: { name: string; request: TypeOf<typeof WRITE>; action: Action }[] = [];
+  for (const [name, requests] of Object.entries(batch.RequestItems)) {
+    const table = await call.table(name, "write");
+    for (const request of requests) {
+      const [only, other] = Object.values(request);
+      if (only === undefined || other !== undefined)
+        throw invalid("A WriteRequest must contain exactly one of PutRequest and DeleteRequest");
+      const action = new Action(call, table, request.PutRequest ? "Put" : "Delete", only, {}, capacity !== undefined);
+      writes.push({ name, request, action });
+    }
+  }
+  const actions = writes.map(({ action }) => action);
+  if (hasDuplicates(actions.map(({ address }) => address))) throw invalid(DUPLICATES);
+  const results = await changes.cells.asRequests(actions.length, () =>
+    Promise.allSettled(actions.map((action) => changes.make(action))),
+  );
+  const unprocessed = new Map<string, object[]>();
+  let failures = 0;
+  for (const [at, { name, request, action }] of writes.entries()) {
+    const result = results[at] as PromiseSettledResult<readonly Edit[]>;
+    if (result.status === "fulfilled")
+      capacity?.addWrite(action.table, result.value[0]?.before, result.value[0]?.after);
+    else if (++failures === writes.length || !(result.reason instanceof DynamoError)) throw result.reason;
+    else unprocessed.set(name, [...(unprocessed.get(name) ?? []), request]);
+  }
+  return {
+    UnprocessedItems: Object.fromEntries(unprocessed),
+    ItemCollectionMetrics: collectionMetricsOf(batch, actions),
+    ConsumedCapacity: capacity?.reports(),
+  };
+}
+
+/** Counts the items before they are looked at. DynamoDB words these refusals unlike those of other constraints. */
+function checkCounts(
+  input: Input,
+  operation: string,
+  countMax: number,
+  countOf: (name: string, json: unknown) => number,
+): void {
+  const byTable = input.RequestItems ?? {};
+  if (!isObject(byTable)) return;
+  const names = Object.keys(byTable);
+  if (names.length === 0) throw invalid(`The requestItems parameter is required for ${operation}`);
+  const count = names.reduce((sum, name) => sum + countOf(name, byTable[name]), 0);
+  if (count > countMax) throw invalid(`Too many items requested for the ${operation} call`);
+}
+
+function countOfReads(name: string, json: unknown): number {
+  const count = isObject(json) && Array.isArray(json.Keys) ? json.Keys.length : 0;
+  if (count <= READS_MAX) return count;
+  throw invalid(
+    `1 validation error detected: Value at 'RequestItems.${excerpt(name)}.member.Keys' failed to satisfy constraint: Member must have length less than or equal to ${READS_MAX}`,
+  );
+}
+
+function countOfWrites(name: string, json: unknown): number {
+  if (!Array.isArray(json)) return 0;
+  if (json.length > 0 && json.length <= WRITES_MAX) return json.length;
+  throw invalid(
+    `1 validation error detected: Value '{${excerpt(name)}=[${json.length === 0 ? "" : "..."}]}' at 'requestItems' failed to satisfy constraint: Map value must satisfy constraint: [Member must have length less than or equal to ${WRITES_MAX}, Member must have length greater than or equal to 1]`,
+  );
+}

@@ -1,0 +1,189 @@
+/**
+ * Reads and writes the cells of tables through the node. A failure is thrown as a `DynamoError`.
+ *
+ * Programs expect to read what they have just written, so all reads ask a majority. One that need not be consistent makes
+ * do with one replica when there is no majority.
+ */
+import type {
+  ReadTogetherOutcome,
+  TransactionCheck,
+  TransactionWrite,
+  TransactOutcome,
+} from "../../../core/agreement/transactions/transaction-api.js";
+import type { Level } from "../../../core/config/limits.js";
+import type { BatchOutcome } from "../../../core/coordinator/batch.js";
+import type { Failed, ReadOutcome, ReadRequest, WriteOutcome } from "../../../core/coordinator/coordinator.js";
+import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
+import type { View } from "../../../core/crdt/lattice.js";
+import { asBuffer } from "../../../util/bytes.js";
+import { resultOf } from "../../http/routes/read-key.js";
+import type { Edge } from "../../http/server/edge.js";
+import { DynamoError } from "../errors.js";
+import type { Item } from "../values/value.js";
+import { NodeFailure, throttled } from "./failures.js";
+import type { Cell } from "./keys.js";
+
+/** A request gets `requestDeadlineMs` once more for so many keys, and for so many bytes. */
+const KEYS_PER_DEADLINE = 25;
+const BYTES_PER_DEADLINE = 512 * 1024;
+
+type Outcome = { readonly ok: true } | Failed;
+export type PageOptions = Pick<ReadRequest, "bucket" | "level" | "hedge" | "deadlineMs">;
+
+export function jsonIn({ contents }: View): string | undefined {
+  return contents[0] && asBuffer(contents[0].value).toString();
+}
+
+export function itemIn(view: View): Item | undefined {
+  const json = jsonIn(view);
+  return json === undefined ? undefined : (JSON.parse(json) as Item);
+}
+
+export function viewOf(outcome: ReadOutcome): View {
+  if (!outcome.ok) throw new NodeFailure(outcome.failure);
+  return outcome.view;
+}
+
+export function isTooLarge(outcome: Outcome | undefined): boolean {
+  return outcome?.ok === false && outcome.failure.kind === "too-large";
+}
+
+function lacksMajority(outcome: Outcome): boolean {
+  return !outcome.ok && ["unavailable", "timeout", "failed"].includes(outcome.failure.kind);
+}
+
+export class Cells {
+  constructor(readonly edge: Edge) {}
+
+  deadlineMs(keys: number, bytes = 0): number {
+    const { requestDeadlineMs, requestDeadlineMsMax } = this.edge.limits;
+    const times = 1 + Math.floor(keys / KEYS_PER_DEADLINE + bytes / BYTES_PER_DEADLINE);
+    return Math.min(times * requestDeadlineMs, Math.max(requestDeadlineMs, requestDeadlineMsMax));
+  }
+
+  /** Each item of a batch or a transaction counts as a request under way. The first one is counted already. */
+  async asRequests<Result>(items: number, work: () => Promise<Result>): Promise<Result> {
+    const further = Math.min(items, this.edge.batchItemsMax) - 1;
+    const problem = this.edge.enter(0, further);
+    if (problem !== undefined) throw throttled(problem.detail);
+    try {
+      return await work();
+    } finally {
+      this.edge.leave(0, further);
+    }
+  }
+
+  read(cell: Cell, isConsistent: boolean, level: Level = "QUORUM"): Promise<View> {
+    const startedMs = performance.now();
+    return new Promise((resolve, reject) =>
+      this.edge.reads.read(this.readOf(cell, level, this.edge.limits.requestDeadlineMs), (outcome) => {
+        this.edge.record("read", cell.bucket, level, resultOf(outcome), startedMs);
+        if (outcome.ok) resolve(outcome.view);
+        else if (!isConsistent && level !== "ONE" && lacksMajority(outcome)) resolve(this.read(cell, false, "ONE"));
+        else reject(new NodeFailure(outcome.failure));
+      }),
+    );
+  }
+
+  /** Reads cells in a batch. Those that have no room in it fail as too large, but never the first. */
+  async readMany<Each extends Cell>(
+    cells: readonly Each[],
+    isConsistent: (cell: Each) => boolean,
+  ): Promise<ReadOutcome[]> {
+    const outcomes = await this.readBatch(cells, "QUORUM");
+    const weak = cells.flatMap((cell, at) => (lacksMajority(outcomes[at] as Outcome) && !isConsistent(cell) ? at : []));
+    const again = await this.readBatch(
+      weak.map((at) => cells[at] as Cell),
+      "ONE",
+    );
+    for (const [index, at] of weak.entries()) outcomes[at] = again[index] as ReadOutcome;
+    if (!isTooLarge(outcomes[0]) || cells.length === 1) return outcomes;
+    const first = await this.readMany(cells.slice(0, Math.ceil(cells.length / 4)), isConsistent);
+    return [...first, ...outcomes.slice(first.length)];
+  }
+
+  /** Reads the values that cells have at one moment. */
+  async readTogether(keys: readonly Cell[]): Promise<readonly View[]> {
+    const startedMs = performance.now();
+    const request = { keys, deadlineMs: this.deadlineMs(keys.length) };
+    const outcome = await new Promise<ReadTogetherOutcome>((done) => this.edge.reads.readTogether(request, done));
+    this.recordAll("read", keys, outcome, startedMs);
+    if (!outcome.ok) throw new NodeFailure(outcome.failure);
+    return outcome.views;
+  }
+
+  /** Reads one page of a range, a listing or an index. */
+  async page<Page extends Outcome>(
+    bucket: string,
+    isConsistent: boolean,
+    ask: (options: PageOptions, done: (outcome: Page) => void) => void,
+  ): Promise<Exclude<Page, Failed>> {
+    const startedMs = performance.now();
+    const common = { bucket, hedge: this.edge.bucket(bucket).hedge, deadlineMs: this.edge.limits.requestDeadlineMs };
+    const askAt = (level: Level) => new Promise<Page>((done) => ask({ ...common, level }, done));
+    let outcome: Outcome = await askAt("QUORUM");
+    if (!isConsistent && lacksMajority(outcome)) outcome = await askAt("ONE");
+    this.edge.time("list", bucket, startedMs);
+    this.requireTable(bucket);
+    if (!outcome.ok) throw new NodeFailure(outcome.failure);
+    return outcome as Exclude<Page, Failed>;
+  }
+
+  write({ bucket, key, sort, op, condition }: TransactionWrite, deadlineMs: number): Promise<void> {
+    this.requireTable(bucket);
+    const startedMs = performance.now();
+    const level: Level = "QUORUM";
+    const request = { bucket, key, sort, op, context: EMPTY_CONTEXT, condition, takesLatest: true, level, deadlineMs };
+    return new Promise((resolve, reject) =>
+      this.edge.node.write(request, (outcome: WriteOutcome) => {
+        this.edge.record("write", bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+        if (outcome.ok) resolve();
+        else reject(new NodeFailure(outcome.failure));
+      }),
+    );
+  }
+
+  async transact(writes: TransactionWrite[], checks: TransactionCheck[], deadlineMs: number): Promise<void> {
+    for (const { bucket } of [...writes, ...checks]) this.requireTable(bucket);
+    const startedMs = performance.now();
+    const outcome = await new Promise<TransactOutcome>((done) =>
+      this.edge.reads.transact({ writes, checks, deadlineMs }, done),
+    );
+    this.recordAll("write", writes, outcome, startedMs);
+    if (!outcome.ok) throw new NodeFailure(outcome.failure);
+  }
+
+  /** A table may be deleted while a request waits. Its bucket would then pass for an ordinary one. */
+  private requireTable(bucket: string): void {
+    if (this.edge.config.buckets.get(bucket)?.isAgreed) return;
+    throw new DynamoError("ResourceNotFoundException", "Requested resource not found");
+  }
+
+  private readOf({ bucket, key, sort }: Cell, level: Level, deadlineMs: number): ReadRequest {
+    this.requireTable(bucket);
+    return { bucket, key, sort, level, deadlineMs, hedge: this.edge.bucket(bucket).hedge, readRepair: true };
+  }
+
+  private async readBatch(cells: readonly Cell[], level: Level): Promise<ReadOutcome[]> {
+    if (cells.length === 0) return [];
+    const { edge } = this;
+    const startedMs = performance.now();
+    const reads = cells.map((cell) => this.readOf(cell, level, this.deadlineMs(cells.length)));
+    const outcome = await new Promise<BatchOutcome>((done) => edge.reads.batch({ reads, writes: [] }, done));
+    for (const [at, each] of outcome.reads.entries())
+      edge.count("read", (cells[at] as Cell).bucket, level, resultOf(each));
+    edge.timeBatch(new Set(cells.map(({ bucket }) => bucket)), startedMs);
+    return [...outcome.reads];
+  }
+
+  private recordAll(
+    operation: "read" | "write",
+    cells: readonly Pick<Cell, "bucket">[],
+    outcome: Outcome,
+    startedMs: number,
+  ): void {
+    for (const { bucket } of cells)
+      this.edge.count(operation, bucket, "QUORUM", outcome.ok ? "ok" : outcome.failure.kind);
+    this.edge.timeBatch(new Set(cells.map(({ bucket }) => bucket)), startedMs);
+  }
+}

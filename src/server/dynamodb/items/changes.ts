@@ -1,0 +1,207 @@
+/**
+ * Makes changes of items atomically. The items are read, the changes work on drafts of them, and the drafts are stored if
+ * no item has changed since its read. Otherwise all begins again. After an unknown outcome nothing runs again.
+ *
+ * Changes that have waited for the same items work on the same drafts, one after the other, and share the write.
+ */
+import {
+  TRANSACTION_KEYS_MAX,
+  type TransactionCheck,
+  type TransactionWrite,
+} from "../../../core/agreement/transactions/transaction-api.js";
+import { NO_VERSION } from "../../../core/crdt/agreed.js";
+import { lastStampOf } from "../../../core/crdt/causal-context.js";
+import { bytesOfView, type View } from "../../../core/crdt/lattice.js";
+import type { Delete, Put } from "../../../core/crdt/operation.js";
+import { type ConflictErrors, retryConflicts } from "../../queues/conflict-retries.js";
+import { KeyQueues } from "../../queues/key-queues.js";
+import { KeyTurns } from "../../queues/key-turns.js";
+import { type GroupMember, WaitingGroup } from "../../queues/waiting-group.js";
+import type { DynamoError } from "../errors.js";
+import type { Item } from "../values/value.js";
+import { type Cells, itemIn, viewOf } from "./cells.js";
+import { hasChangedNothing, NodeFailure, throttled } from "./failures.js";
+import type { Address } from "./keys.js";
+
+/** What a change makes of one item. */
+export interface Edit {
+  readonly before: Item | undefined;
+  readonly after: Item | undefined;
+  /** The operation that stores `after`, or undefined if the item stays as it is. */
+  readonly op: Put | Delete | undefined;
+}
+
+export interface Target {
+  readonly address: Address;
+  /** Whether the change does not look at the item, which then need not be read. */
+  readonly isBlind: boolean;
+}
+
+export interface Change {
+  readonly targets: readonly Target[];
+  /** The size of the request. */
+  readonly bytes: number;
+  /** Returns an edit for each target, or throws to change nothing. It runs again after a conflict, so it must be pure. */
+  evaluate(items: readonly (Item | undefined)[]): readonly Edit[];
+}
+
+export const CONTENDED: DynamoError = throttled(
+  "The request has waited too long for other writes of its items (requestDeadlineMs); nothing was changed",
+);
+const CONFLICTS: ConflictErrors = {
+  isConflict: (thrown) => thrown instanceof NodeFailure && thrown.failure.kind === "unmet" && hasChangedNothing(thrown),
+  lastingConflict: () => CONTENDED,
+};
+/** The longest pause before the first retry. */
+const PAUSE_MS = 2;
+/** No further change joins those that have worked so long, because the node serves nobody else meanwhile. */
+const EVALUATION_MS_MAX = 20;
+
+interface Member extends GroupMember {
+  readonly change: Change;
+  readonly resolve: (edits: readonly Edit[]) => void;
+}
+
+type Result = { readonly edits: readonly Edit[] } | { readonly thrown: unknown };
+
+interface Draft {
+  readonly address: Address;
+  isBlind: boolean;
+  view: View | undefined;
+  item: Item | undefined;
+  op: Put | Delete | undefined;
+}
+
+export class Changes {
+  private readonly queues = new KeyQueues<Address, Group>((_address, queue) => (queue.shift() as Group).take());
+  private readonly turns: KeyTurns;
+  private groups = 0;
+
+  constructor(readonly cells: Cells) {
+    this.turns = new KeyTurns(cells.edge.node.pubsub, cells.edge.limits, "turns on items");
+  }
+
+  /** Resolves to the edits of the change, once they are stored. */
+  make(change: Change): Promise<readonly Edit[]> {
+    const addresses = change.targets.map(({ address }) => address);
+    let group = this.queues.groupToJoin(addresses, TRANSACTION_KEYS_MAX);
+    if (group === undefined || group.bytes + change.bytes > this.cells.edge.limits.valueBytesMax) {
+      group = new Group(this.cells, this.turns, this.groups++);
+    }
+    this.queues.place(group, addresses);
+    return group.add(change);
+  }
+}
+
+class Group extends WaitingGroup<Member> {
+  constructor(
+    private readonly cells: Cells,
+    private readonly turns: KeyTurns,
+    number: number,
+  ) {
+    super(number);
+  }
+
+  add(change: Change): Promise<readonly Edit[]> {
+    const untilMs = performance.now() + this.cells.deadlineMs(change.targets.length, change.bytes);
+    this.bytes += change.bytes;
+    return new Promise((resolve, reject) => this.members.push({ change, untilMs, resolve, reject }));
+  }
+
+  protected hasChangedNothing(thrown: unknown): boolean {
+    return hasChangedNothing(thrown);
+  }
+
+  protected lateRefusal(): DynamoError {
+    return CONTENDED;
+  }
+
+  protected async runFirst(count: number): Promise<void> {
+    const changes = this.members.slice(0, count).map(({ change }) => change);
+    const turn = this.turns.begin([...this.ids]);
+    const deadlineMs = this.cells.deadlineMs(this.ids.size, this.bytes);
+    const retries = { turn, deadlineMs, pauseMs: PAUSE_MS, errors: CONFLICTS };
+    for (const result of await retryConflicts(retries, () => tryOnce(this.cells, changes, deadlineMs))) {
+      const member = this.members.shift() as Member;
+      if ("edits" in result) member.resolve(result.edits);
+      else member.reject(result.thrown);
+    }
+  }
+}
+
+/** Returns the results of all changes, or of the first ones if they are slow. */
+async function tryOnce(cells: Cells, changes: readonly Change[], deadlineMs: number): Promise<Result[]> {
+  const byId = draftsOf(changes);
+  const drafts = [...byId.values()];
+  const needed = drafts.filter(({ isBlind }) => !isBlind);
+  const account = cells.edge.readBudget.open();
+  try {
+    if (needed.length > 0) account.budget.add(account, await readInto(cells, needed));
+    const results: Result[] = [];
+    const untilMs = performance.now() + EVALUATION_MS_MAX;
+    for (const change of changes) {
+      if (results.length > 0 && performance.now() > untilMs) break;
+      results.push(evaluate(change, byId));
+    }
+    await save(cells, drafts, deadlineMs);
+    return results;
+  } finally {
+    account.close();
+  }
+}
+
+function draftsOf(changes: readonly Change[]): Map<string, Draft> {
+  const drafts = new Map<string, Draft>();
+  for (const { targets } of changes) {
+    for (const { address, isBlind } of targets) {
+      const known = drafts.get(address.id);
+      if (known !== undefined) known.isBlind &&= isBlind;
+      else drafts.set(address.id, { address, isBlind, view: undefined, item: undefined, op: undefined });
+    }
+  }
+  return drafts;
+}
+
+/** Returns the bytes that were read. */
+async function readInto(cells: Cells, drafts: readonly Draft[]): Promise<number> {
+  const addresses = drafts.map(({ address }) => address);
+  const views =
+    addresses.length === 1
+      ? [await cells.read(addresses[0] as Address, true)]
+      : (await cells.readMany(addresses, () => true)).map(viewOf);
+  for (const [at, draft] of drafts.entries()) {
+    draft.view = views[at] as View;
+    draft.item = itemIn(draft.view);
+  }
+  return views.reduce((sum, view) => sum + bytesOfView(view), 0);
+}
+
+function evaluate(change: Change, byId: ReadonlyMap<string, Draft>): Result {
+  const drafts = change.targets.map(({ address }) => byId.get(address.id) as Draft);
+  try {
+    const edits = change.evaluate(drafts.map(({ item }) => item));
+    for (const [at, { after, op }] of edits.entries()) {
+      if (op === undefined) continue;
+      const draft = drafts[at] as Draft;
+      draft.item = after;
+      draft.op = op;
+    }
+    return { edits };
+  } catch (thrown) {
+    return { thrown };
+  }
+}
+
+/** Several reads are checked even if nothing is written, so that a refusal too rests on the items of one moment. */
+function save(cells: Cells, drafts: readonly Draft[], deadlineMs: number): Promise<void> | undefined {
+  const writes: TransactionWrite[] = [];
+  const checks: TransactionCheck[] = [];
+  for (const { address, view, op } of drafts) {
+    const { bucket, key, sort } = address;
+    const condition = view && ({ kind: "unchanged", version: lastStampOf(view.context) ?? NO_VERSION } as const);
+    if (op !== undefined) writes.push({ bucket, key, sort, op, condition });
+    else if (condition !== undefined) checks.push({ bucket, key, sort, condition });
+  }
+  if (writes.length + checks.length > 1) return cells.transact(writes, checks, deadlineMs);
+  return writes[0] && cells.write(writes[0], deadlineMs);
+}

@@ -1,0 +1,116 @@
+/**
+ * One page of a Query or a Scan. It ends at the `Limit` or at 1 MB, both counted before the filter. The node's own pages
+ * may be shorter, or even empty, so several of them make one.
+ */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import type { View } from "../../../core/crdt/lattice.js";
+import type { Edge } from "../../http/server/edge.js";
+import { Claim } from "../../http/server/read-budget.js";
+import { holds } from "../expressions/condition.js";
+import { project } from "../expressions/projection.js";
+import { itemBytes } from "../values/size.js";
+import type { Item } from "../values/value.js";
+import { capacityFor } from "./capacity.js";
+import { jsonIn } from "./cells.js";
+import { throttled } from "./failures.js";
+import { keyAttributesOf, pick, projectedBy } from "./keys.js";
+import type { Selection } from "./selection.js";
+
+/** Reads the next cells, at most `count` of them. */
+export type Source = (count: number) => Promise<{ readonly views: readonly View[]; readonly hasMore: boolean }>;
+
+const PAGE_BYTES = 1024 * 1024;
+/** The size of the items is unknown at first, so the first read asks for few, and later ones for this factor more at most. */
+const FIRST_COUNT = 25;
+const GROWTH = 8;
+/** A page that has taken this share of `requestDeadlineMsMax` ends early, before its client gives up. */
+const TIME_SHARE = 1 / 6;
+
+/** Returns the JSON of the answer. */
+export async function readPage({ limits, readBudget }: Edge, selection: Selection, source: Source): Promise<string> {
+  const page = new Page(selection);
+  const startedMs = performance.now();
+  const claim = new Claim(readBudget.open());
+  try {
+    for (;;) {
+      const { views, hasMore } = await source(Math.min(page.wanted, limits.listKeysMax, limits.rangeItemsMax));
+      for (const view of views) {
+        page.add(view);
+        if (page.isFull) return page.answer(true);
+      }
+      if (!hasMore) return page.answer(false);
+      claim.hold(page.answerBytes);
+      const timeShare = (performance.now() - startedMs) / limits.requestDeadlineMsMax;
+      const lacksRoom = readBudget.usedBytes >= limits.readBytesPendingMax;
+      // Only the key of an item can tell the client where to go on.
+      if (page.scanned > 0 && (timeShare > TIME_SHARE || lacksRoom)) return page.answer(true);
+      if (timeShare > 1) throw throttled("The request has found no item within its time (requestDeadlineMsMax)");
+      // A node that has all the data answers at once, and would serve nobody else meanwhile.
+      await nextTurn();
+    }
+  } finally {
+    claim.account.close();
+  }
+}
+
+class Page {
+  scanned = 0;
+  answerBytes = 0;
+  private count = 0;
+  /** The size of the items as DynamoDB counts it, and as they are stored. */
+  private bytes = 0;
+  private storedBytes = 0;
+  private last: Item | undefined;
+  private readonly items: string[] = [];
+  private readonly limit: number;
+
+  constructor(private readonly selection: Selection) {
+    this.limit = selection.request.Limit ?? Number.POSITIVE_INFINITY;
+  }
+
+  get isFull(): boolean {
+    return this.scanned >= this.limit || this.bytes >= PAGE_BYTES;
+  }
+
+  /** How many items to read next. */
+  get wanted(): number {
+    const { scanned, limit, bytes, storedBytes } = this;
+    if (scanned === 0) return Math.min(limit, FIRST_COUNT);
+    const factor = Math.min(GROWTH, (PAGE_BYTES - bytes) / bytes, PAGE_BYTES / storedBytes);
+    return Math.min(limit - scanned, Math.ceil(scanned * factor));
+  }
+
+  add(view: View): void {
+    const json = jsonIn(view);
+    if (json === undefined) return;
+    const { request, table, index, filter, projection } = this.selection;
+    const item = JSON.parse(json) as Item;
+    const entry = index === undefined ? item : projectedBy(table, index, item);
+    // A local index fetches the attributes that it lacks from the table.
+    const visible = index?.isGlobal ? entry : item;
+    const selected = projection !== undefined || request.Select === "ALL_ATTRIBUTES" ? visible : entry;
+    this.scanned++;
+    this.bytes += itemBytes(selected);
+    this.storedBytes += json.length;
+    this.last = item;
+    if (filter !== undefined && !holds(filter, visible)) return;
+    this.count++;
+    if (request.Select === "COUNT") return;
+    const shown = projection === undefined ? selected : project(projection, selected);
+    const text = shown === item ? json : JSON.stringify(shown);
+    this.items.push(text);
+    this.answerBytes += text.length;
+  }
+
+  answer(isCut: boolean): string {
+    const { request, table, index, isConsistent } = this.selection;
+    const keyNames = keyAttributesOf(table, index).map(({ name }) => name);
+    const rest = JSON.stringify({
+      Count: this.count,
+      ScannedCount: this.scanned,
+      LastEvaluatedKey: isCut ? pick(this.last as Item, keyNames) : undefined,
+      ConsumedCapacity: capacityFor(request)?.addRead(table, this.bytes, isConsistent, index).reports()[0],
+    });
+    return request.Select === "COUNT" ? rest : `{"Items":[${this.items.join(",")}],${rest.slice(1)}`;
+  }
+}
