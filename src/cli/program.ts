@@ -61,7 +61,7 @@ const FAMILIES = {
 };
 
 const MAIN_USES = examples(
-  "murmur up                               # run the nodes of cluster.yaml",
+  "murmur up",
   'murmur put users ada \'{"name":"Ada"}\' --consistency ALL',
   "murmur get users ada --consistency ONE  # choose the level per query",
   "murmur bench --compare                  # tail latency with hedged reads",

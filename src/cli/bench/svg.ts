@@ -25,7 +25,7 @@ const HEAD_PX = 50;
 const FOOT_PX = 26;
 /** The room around the plot of a panel, for its title, its legend and the numbers of its axes. */
 const LEFT_PX = 56;
-const RIGHT_PX = 26;
+const RIGHT_PX = 34;
 const TOP_PX = 52;
 const BOTTOM_PX = 28;
 const CHARACTER_PX = 6.6;
