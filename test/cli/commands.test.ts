@@ -248,11 +248,12 @@ describe("help and config", () => {
     assert.deepEqual([code, stderr], [0, ""]);
     assert.match(stdout, /^Examples:\n {2}murmur up\n/);
     const commands = [...stdout.matchAll(/^ {2}([a-z][a-z-]*) /gm)].map(([, name]) => name);
-    assert.deepEqual(commands.slice(3, 9), ["up", "node", "init", "certs", "get", "keys"]);
+    assert.deepEqual(commands.slice(4, 12), ["up", "node", "init", "certs", "config", "shell", "get", "keys"]);
     const declared = buildProgram({ exitCode: 0, json: false }).commands.map((command) => command.name());
     assert.deepEqual(
       declared.filter((name) => !commands.includes(name)),
-      [],
+      ["start", "stop"],
+      "only the words that point to other commands are left out",
     );
     assert.match((await murmur(["put", "--help"])).stdout, /^Examples:\n {2}murmur put users ada/);
   });
