@@ -69,6 +69,11 @@ export interface NodeConfig {
   readonly datacenter: string;
 }
 
+/** The mark of a bucket that belongs to DynamoDB's API. It holds the items of `table`, or else the tables' definitions. */
+export interface TableMark {
+  readonly table?: string;
+}
+
 export interface BucketConfig {
   /** The bucket's type as the file has it: the name of its lattice, or `row`. */
   readonly type: string;
@@ -87,6 +92,8 @@ export interface BucketConfig {
   readonly coalesceMs: number | undefined;
   /** Whether a majority of the owners agrees on each write, one after the other. Only registers allow this. */
   readonly isAgreed?: boolean;
+  /** Only the cluster log gives a bucket this mark. */
+  readonly dynamodb?: TableMark | undefined;
   /** What the cluster file says about a feed. `Ring.features` tells whether there is one. */
   readonly feed?: boolean | undefined;
   /** The indexes that the cluster file declares, with their fields. `Ring.features` has those that there are. */

@@ -29,7 +29,7 @@ export interface TokenRecord {
 }
 
 const TOKEN_BYTES = 32;
-const PREFIX = "murmur_";
+export const TOKEN_PREFIX = "murmur_";
 const HASH = /^sha256:([0-9a-f]{64})$/;
 /** The prefix of a token's expiry time, which is the last word of its line. */
 const UNTIL = "until:";
@@ -37,7 +37,7 @@ const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
 
 /** A new token. The prefix helps scanners to find tokens that were published by mistake. */
 export function newToken(): string {
-  return `${PREFIX}${randomBytes(TOKEN_BYTES).toString("base64url")}`;
+  return `${TOKEN_PREFIX}${randomBytes(TOKEN_BYTES).toString("base64url")}`;
 }
 
 export function hashOfToken(token: string): string {

@@ -88,6 +88,11 @@ const REQUESTS: Metrics = {
     result: "ok, or the problem's code",
   }),
   murmur_slow_requests_total: counter("Requests that took `slowRequestMs` or longer, without long polls."),
+  murmur_dynamodb_requests_total: counter("Requests of DynamoDB's clients.", {
+    operation: "its name, or unsupported",
+    result: "ok, or the type of the error",
+  }),
+  murmur_dynamodb_expired_total: counter("Items that this node has deleted because their time to live was over."),
   murmur_requests_refused_total: counter("Requests that were refused before any replica was asked.", {
     code: "the problem's code",
   }),

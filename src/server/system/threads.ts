@@ -1,14 +1,11 @@
 /**
  * Starts the worker threads of a node.
  *
- * A thread reads its code from the disk when it starts, which may be weeks after the node did. By then the package may
- * be missing, or be another release that would misunderstand this node's orders. So a thread is only started from the
- * code that was there when the node was loaded. Whatever keeps a thread from working reaches its owner as one reason.
+ * A thread reads its code from the disk when it starts, so it is only started while that code is still this node's.
+ * Whatever keeps a thread from working reaches its owner as one reason.
  */
-import { readFileSync } from "node:fs";
 import { Worker, type WorkerOptions } from "node:worker_threads";
-
-const MANIFEST = new URL("../../../../package.json", import.meta.url);
+import { LateFile } from "./late-file.js";
 
 export interface ThreadListener<Message> {
   onMessage(message: Message): void;
@@ -17,15 +14,13 @@ export interface ThreadListener<Message> {
 }
 
 /** The file that a kind of thread runs. Create it while its module is loaded, so that it remembers this release. */
-export class ThreadFile {
-  private readonly loadedCode: string | undefined;
-
+export class ThreadFile extends LateFile {
   /** `check` throws if something else forbids a new thread. */
   constructor(
-    private readonly url: URL,
+    url: URL,
     private readonly check?: () => void,
   ) {
-    this.loadedCode = this.installedCode();
+    super(url);
   }
 
   /** Never throws. If the thread cannot start, the result is undefined, and `onEnd` is called soon after. */
@@ -47,21 +42,6 @@ export class ThreadFile {
     });
     worker.on("exit", () => listener.onEnd(reason));
     return worker;
-  }
-
-  private checkRelease(): void {
-    const code = this.installedCode();
-    if (code === undefined) throw new Error("the files of the package murmurdb cannot be read");
-    if (code !== this.loadedCode) throw new Error("another release of murmurdb was installed; restart this node");
-  }
-
-  /** The manifest tells releases apart, and the thread's own file tells apart builds that have the same version. */
-  private installedCode(): string | undefined {
-    try {
-      return readFileSync(MANIFEST, "utf8") + readFileSync(this.url, "utf8");
-    } catch {
-      return undefined;
-    }
   }
 }
 

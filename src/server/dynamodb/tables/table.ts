@@ -37,6 +37,3 @@ export interface Table {
   /** The secondary indexes, including those that are still being built. */
   readonly indexes: readonly TableIndex[];
 }
-
-/** The index without fields that each table's bucket has. Scan reads it. */
-export const SCAN_INDEX = "scan";

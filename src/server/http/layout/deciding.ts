@@ -2,6 +2,7 @@
  * How a request changes the cluster: it waits for the earlier changes through this node, decides on the present state,
  * and decides again if another node has changed that meanwhile.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterLogApi, ProposalOutcome } from "../../../core/cluster-log/log-api.js";
 import { nodesOf, type ProgressReports } from "../../../core/cluster-log/next-command.js";
@@ -11,6 +12,7 @@ import type { NodeId } from "../../../core/ports.js";
 import { Problem } from "../problem.js";
 import type { RouteCall } from "../routes/route.js";
 import type { Edge } from "../server/edge.js";
+import type { HttpRequest } from "../server/http-call.js";
 import { ChangeQueue } from "./change-queue.js";
 import type { ClusterView } from "./cluster-view.js";
 
@@ -148,7 +150,7 @@ function noMajority({ voters }: ClusterLogApi, effect: string): Problem {
 }
 
 /** Who asks, for the log: the name of the token, and the address. */
-export function operatorOf({ edge, request: { headers, socket } }: Pick<RouteCall, "edge" | "request">): string {
+export function operatorOf({ edge, request: { headers, socket } }: AtNode & { readonly request: HttpRequest }): string {
   const token = edge.access?.tokenOf({ headers })?.id;
   const address = socket.remoteAddress?.replace(/^::ffff:/, "") ?? "unknown";
   return token === undefined ? address : `${token} at ${address}`;

@@ -40,6 +40,8 @@ interface AccessOptions {
 type Reason = "missing" | "unknown" | "expired" | "role" | "not-known-yet";
 
 export class Access {
+  /** The DynamoDB table whose items a bucket holds. A role for the table also holds for its bucket. */
+  tableOf: ((bucket: string) => string | undefined) | undefined;
   private fileTokens: readonly TokenRecord[] = [];
   private byHash = new Map<string, TokenRecord>();
   /** Recently used tokens, by the text of their header `Authorization`. Wrong tokens are not remembered. */
@@ -80,9 +82,9 @@ export class Access {
   /** Why a request is not served, or undefined if its token allows it. */
   refusal(
     request: Pick<IncomingMessage, "url" | "headers"> & { readonly method?: string | undefined },
+    needed: Permission | undefined = permissionFor(request.method, request.url as string),
   ): Problem | undefined {
     const authorization = this.authorizationOf(request);
-    const needed = permissionFor(request.method, request.url as string);
     if (needed?.role === "anyone") return undefined;
     if (authorization === undefined) {
       if (this.options.allowsAnonymous) {
@@ -98,7 +100,7 @@ export class Access {
       return this.refuse("expired", new Problem("unauthorized", detail, CHALLENGE));
     }
     if (needed === undefined) return NO_SUCH_PATH;
-    return allows(token, needed) ? undefined : this.refuseRole(token, needed);
+    return this.allows(token, needed) ? undefined : this.refuseRole(token, needed);
   }
 
   /** Why a batch is not served: the token is not for one of its buckets. */
@@ -114,7 +116,7 @@ export class Access {
     if (authorization === undefined) return undefined;
     const token = this.find(authorization);
     if (token === undefined) return this.refuseUnknown(authorization);
-    const missing = needed.find((each) => !allows(token, each));
+    const missing = needed.find((each) => !this.allows(token, each));
     return missing === undefined ? undefined : this.refuseRole(token, missing);
   }
 
@@ -122,7 +124,7 @@ export class Access {
   hasRole(request: Pick<IncomingMessage, "headers">, needed: Permission): boolean {
     if (this.authorizationOf(request) === undefined) return true;
     const token = this.tokenOf(request);
-    return token !== undefined && allows(token, needed);
+    return token !== undefined && this.allows(token, needed);
   }
 
   /** Calls `refuse` now, or later if the token was wrong. */
@@ -143,6 +145,12 @@ export class Access {
   private authorizationOf({ headers: { authorization } }: Pick<IncomingMessage, "headers">): string | undefined {
     const isOther = authorization !== undefined && this.options.allowsAnonymous && !BEARER.test(authorization);
     return isOther ? undefined : authorization;
+  }
+
+  private allows(token: TokenRecord, needed: Permission): boolean {
+    if (allows(token, needed)) return true;
+    const table = needed.bucket === undefined ? undefined : this.tableOf?.(needed.bucket);
+    return table !== undefined && allows(token, { role: needed.role, bucket: table });
   }
 
   private find(authorization: string): TokenRecord | undefined {

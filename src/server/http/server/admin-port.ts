@@ -3,10 +3,12 @@
  *
  * It serves all routes, with the same TLS and tokens. The port for clients then refuses those that need the role admin.
  */
+
 import type { Server } from "node:http";
 import { type Server as AcceptingServer, createServer } from "node:net";
 import type { NodeConfig } from "../../../core/config/cluster.js";
 import { listenError } from "../../../util/network.js";
+import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
 import { Listener } from "../../system/listener.js";
 import { permissionFor } from "../access-rules.js";
 import { NO_SUCH_PATH, Problem } from "../problem.js";
@@ -52,8 +54,10 @@ export class AdminPort {
   /**
    * Refuses a request for administration that came on the port for clients. Returns undefined if the request is served.
    */
-  refusal({ method, url = "", socket }: HttpRequest): Problem | undefined {
+  refusal(request: HttpRequest): Problem | undefined {
+    const { method, url = "", socket } = request;
     if (socket.localPort === this.port) return undefined;
+    if (isDynamoRequest(request)) return targetOf(request).changes === "tables" ? ELSEWHERE : undefined;
     const needed = permissionFor(method, url);
     if (needed === undefined) return NO_SUCH_PATH;
     return needed.role === "admin" ? ELSEWHERE : undefined;

@@ -4,7 +4,7 @@
  * `Admission` decides whether a request is accepted, `Refusals` when a refusal is sent, and `AdmissionControl` connects
  * both to the HTTP server and to the clock. The first two are pure.
  *
- * The decision needs only the method and the path, before a key is decoded or a body is read. A refusal must cost
+ * The decision needs only the head of the request, before a key is decoded or a body is read. A refusal must cost
  * little, or an overloaded node would do nothing else.
  */
 
@@ -12,6 +12,7 @@ import { performance } from "node:perf_hooks";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Meter } from "../../../core/ports.js";
 import { parseDurationMs } from "../../../util/text.js";
+import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
 import { changesBucket, hasKeysInBody } from "../address.js";
 import { Problem } from "../problem.js";
 import { PUBLISH_PATH, type SlowHttp } from "../slow/slow-http.js";
@@ -227,7 +228,9 @@ export class AdmissionControl {
 
   /** Calls `serve` or `refuse`, now or a little later. It calls neither if the client has left by then. */
   admit(request: HttpRequest, response: HttpResponse, serve: () => void, refuse: (problem: Problem) => void): void {
-    const work = requestKindOf(request.method, request.url as string);
+    const work = isDynamoRequest(request)
+      ? targetOf(request).kind
+      : requestKindOf(request.method, request.url as string);
     if (work === undefined) {
       if (request.url?.startsWith(PUBLISH_PATH)) this.slowHttp.watch(request, response);
       return serve();

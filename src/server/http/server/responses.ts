@@ -10,6 +10,7 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Meter } from "../../../core/ports.js";
+import { BODY_BYTES_MAX, type ErrorAnswer, errorAnswer, isDynamoRequest, wireErrorOf } from "../../dynamodb/wire.js";
 import { hasKeysInBody } from "../address.js";
 import type { Problem } from "../problem.js";
 import type { Edge } from "./edge.js";
@@ -74,8 +75,13 @@ export function sendJson(edge: Edge, response: HttpResponse, status: number, val
 
 /** Sends a problem. The whole request must have been read. */
 export function sendProblem(edge: Edge, response: HttpResponse, problem: Problem): void {
+  const { status, headers, body } = answerOf(problem);
+  send(edge, response, status, headers, body);
+}
+
+function answerOf(problem: Problem): ErrorAnswer {
   const body = problem.toJson();
-  send(edge, response, problem.status, [...textHeaders(PROBLEM_TYPE, body), ...problem.headers], body);
+  return { status: problem.status, headers: [...textHeaders(PROBLEM_TYPE, body), ...problem.headers], body };
 }
 
 /** Refuses a request. `readBytes` of its body were read so far. */
@@ -89,10 +95,13 @@ export function refuse(
   edge.meter.count("murmur_requests_refused_total", { code: problem.code });
   edge.failures.add(problem.code);
   const { batchBytesMax, valueBytesMax } = edge.limits;
-  const discardBytesMax = 2 * (hasKeysInBody(request.url as string) ? batchBytesMax : valueBytesMax);
+  const isDynamo = isDynamoRequest(request);
+  const answer = isDynamo ? errorAnswer(wireErrorOf(problem)) : answerOf(problem);
+  const ownBytesMax = hasKeysInBody(request.url as string) ? batchBytesMax : valueBytesMax;
+  const discardBytesMax = 2 * (isDynamo ? BODY_BYTES_MAX : ownBytesMax);
   const isRead = request instanceof FramedRequest || (readBytes === 0 && endsWithin(request, discardBytesMax));
-  if (isRead) sendProblem(edge, response, problem);
-  else if (!response.destroyed) sendThenClose(edge, request, response, problem, discardBytesMax - readBytes);
+  if (isRead) send(edge, response, answer.status, answer.headers, answer.body);
+  else if (!response.destroyed) sendThenClose(edge, request, response, answer, discardBytesMax - readBytes);
 }
 
 /** Sends the whole answer at once, and ends the connection when the rest of the body is discarded. */
@@ -100,12 +109,11 @@ function sendThenClose(
   edge: Edge,
   request: IncomingMessage,
   response: HttpResponse,
-  problem: Problem,
+  { status, headers, body }: ErrorAnswer,
   discardBytesMax: number,
 ): void {
-  const body = problem.toJson();
   response.shouldKeepAlive = false;
-  response.writeHead(problem.status, [...textHeaders(PROBLEM_TYPE, body), ...problem.headers]);
+  response.writeHead(status, headers);
   response.write(body);
   discard(edge, request, discardBytesMax, () => response.end());
 }

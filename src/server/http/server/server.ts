@@ -15,6 +15,8 @@ import type { Limits } from "../../../core/config/limits.js";
 import type { NodeApi, PeerQuestion } from "../../../core/node/node-api.js";
 import type { Log } from "../../../core/ports.js";
 import { listenError } from "../../../util/network.js";
+import { credentialsRefusal, DynamoEndpoint } from "../../dynamodb/endpoint.js";
+import { isDynamoRequest } from "../../dynamodb/wire.js";
 import type { Certificate } from "../../system/certificate.js";
 import { Listener } from "../../system/listener.js";
 import { badRequest, Problem } from "../problem.js";
@@ -102,6 +104,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   const survey = new Survey(edge, meter);
   const events = new Events(edge, meter, survey);
   const subscriptions = new Subscriptions(edge);
+  const dynamo = new DynamoEndpoint(edge, survey);
   const metrics = () => scrape(edge, meter, admissionControl.pending, connections.open);
   const serveRest = createAdmin({ edge, events, subscriptions, survey, log, metrics });
   const serveFramed = (request: FramedRequest, response: FramedAnswer) => {
@@ -131,12 +134,8 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
 
   function admit(request: HttpRequest, response: HttpResponse): void {
     if (!isAllowed(edge, request, response)) return;
-    admissionControl.admit(
-      request,
-      response,
-      () => serve(request, response),
-      (problem) => refuse(edge, request, response, problem),
-    );
+    const onRefused = (problem: Problem) => refuse(edge, request, response, problem);
+    admissionControl.admit(request, response, () => serve(request, response), onRefused);
   }
 
   function serve(request: HttpRequest, response: HttpResponse): void {
@@ -149,12 +148,14 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
       targetRefusal(request.url as string, limits.targetBytesMax) ??
       adminPort?.refusal(request);
     if (refusal !== undefined) return refuse(edge, request, response, refusal);
-    dispatch(edge, request, response, serveRest);
+    if (isDynamoRequest(request)) dynamo.serve(request, response);
+    else dispatch(edge, request, response, serveRest);
   }
 
   return {
     listen(onListening) {
       survey.history.start();
+      dynamo.start();
       const listenToo = adminPort?.after(limits.connectionsPendingMax, onListening) ?? onListening;
       listen(server, listener, node, limits, log, listenToo);
     },
@@ -170,10 +171,8 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
     answerSurvey: (question) => survey.answerPeer(question),
     drain(onDrained) {
       edge.draining = true;
-      admissionControl.close();
       survey.history.stop();
-      events.close();
-      subscriptions.close();
+      for (const part of [admissionControl, dynamo, events, subscriptions]) part.close();
       for (const endWait of edge.waitingReaders.values()) endWait();
       edge.failures.close();
       connections.drain((which) => tls?.close(which), extraConnections.closeBefore(onDrained));
@@ -197,6 +196,7 @@ function edgeOf(options: HttpServerOptions): Edge {
   const { node, reports, config, limits, meter, log } = options;
   const edge = new Edge(node, reports, config, limits, meter, log, options.wallMs ?? Date.now, options.mergers);
   edge.access = options.access;
+  if (edge.access !== undefined) edge.access.tableOf = (bucket) => edge.bucket(bucket).dynamodb?.table;
   edge.step = options.step;
   return edge;
 }
@@ -258,8 +258,9 @@ function isAfterEnd({ socket }: IncomingMessage): boolean {
 /** Whether access control lets a request in. Otherwise it is refused, now or later. */
 function isAllowed(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
   const { access } = edge;
-  const problem = access === undefined || dashboardFile(request) !== undefined ? undefined : access.refusal(request);
-  if (problem !== undefined) access?.delay(request, problem, () => refuse(edge, request, response, problem));
+  if (access === undefined || dashboardFile(request) !== undefined) return true;
+  const problem = isDynamoRequest(request) ? credentialsRefusal(access, request) : access.refusal(request);
+  if (problem !== undefined) access.delay(request, problem, () => refuse(edge, request, response, problem));
   return problem === undefined;
 }
 

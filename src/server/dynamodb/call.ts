@@ -1,0 +1,48 @@
+/**
+ * One request of DynamoDB's API, with the roles of its token. A role names a table as it names a bucket.
+ */
+import type { Edge } from "../http/server/edge.js";
+import type { HttpRequest } from "../http/server/http-call.js";
+import { DynamoError } from "./errors.js";
+import { errorOfProblem } from "./failures.js";
+import type { Call } from "./operation.js";
+import type { TableCache } from "./tables/cache.js";
+import { nameIn } from "./tables/names.js";
+import type { Table } from "./tables/table.js";
+
+export class RequestCall implements Call {
+  readonly startedMs: number = performance.now();
+
+  constructor(
+    readonly edge: Edge,
+    readonly request: HttpRequest,
+    readonly bodyBytes: number,
+    private readonly tables: TableCache,
+  ) {}
+
+  get catalogBucket(): string {
+    return this.tables.catalogBucket;
+  }
+
+  table(nameOrArn: string, role: "read" | "write"): Table | Promise<Table> {
+    const name = nameIn(nameOrArn);
+    this.requireRole(role, name);
+    return this.tables.cached(name) ?? this.tables.load(name).then(found);
+  }
+
+  requireRole(role: "read" | "write" | "admin", table: string): void {
+    const refusal = this.edge.access?.rolesRefusal(this.request, [{ role, bucket: table }]);
+    if (refusal !== undefined) throw errorOfProblem(refusal);
+  }
+
+  /** Whether the token may see the table's definition. Mappers ask for it before they write, so either role will do. */
+  maySee(table: string): boolean {
+    const has = (role: "read" | "write") => this.edge.access?.hasRole(this.request, { role, bucket: table }) ?? true;
+    return has("read") || has("write");
+  }
+}
+
+function found(table: Table | undefined): Table {
+  if (table === undefined) throw new DynamoError("ResourceNotFoundException", "Requested resource not found");
+  return table;
+}

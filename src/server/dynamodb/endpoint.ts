@@ -1,0 +1,97 @@
+/**
+ * The entrance for DynamoDB's clients. It takes their tokens and reads their bodies. The rest of this folder is loaded
+ * with the first request, or when the cluster has tables, whose upkeep must go on without any request.
+ */
+import { catalogOf } from "../../core/cluster-log/tables.js";
+import { Problem } from "../http/problem.js";
+import { bodyEncodingRefusal } from "../http/routes/write-key.js";
+import type { Access } from "../http/server/access.js";
+import { expectedBytes, readBody } from "../http/server/body.js";
+import type { Edge } from "../http/server/edge.js";
+import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
+import { refuse } from "../http/server/responses.js";
+import type { Survey } from "../http/survey/survey.js";
+import { TOKEN_PREFIX } from "../http/tokens.js";
+import { LateFile } from "../system/late-file.js";
+import type { Service } from "./service.js";
+import { BODY_BYTES_MAX, credentialOf, targetOf } from "./wire.js";
+
+const SERVICE = new LateFile(new URL("./service.js", import.meta.url));
+const UPKEEP_INTERVAL_MS = 2000;
+/** The largest item fits into this as JSON, whatever its types. */
+const SINGLE_BODY_BYTES_MAX = BODY_BYTES_MAX / 4;
+const NO_TOKEN = new Problem(
+  "unauthorized",
+  "this node needs a token: give it as the session token (AWS_SESSION_TOKEN); `murmur token create` makes one",
+);
+
+export class DynamoEndpoint {
+  private service: Service | undefined;
+  private timer: NodeJS.Timeout | undefined;
+
+  constructor(
+    private readonly edge: Edge,
+    private readonly survey: Survey,
+  ) {}
+
+  start(): void {
+    this.timer = setInterval(() => this.tick(), UPKEEP_INTERVAL_MS).unref();
+  }
+
+  close(): void {
+    clearInterval(this.timer);
+  }
+
+  serve(request: HttpRequest, response: HttpResponse): void {
+    const { edge } = this;
+    const target = targetOf(request);
+    const ownBytesMax = target.kind === "many" ? BODY_BYTES_MAX : SINGLE_BODY_BYTES_MAX;
+    const bytesMax = Math.min(ownBytesMax, edge.limits.bodyBytesPendingMax);
+    const bodyBytes = expectedBytes(request.headers, bytesMax);
+    const refusal = bodyEncodingRefusal(request.headers) ?? edge.enter(bodyBytes);
+    if (refusal !== undefined) return refuse(edge, request, response, refusal);
+    readBody(edge, request, response, { what: "a request", bytesMax }, async (body) => {
+      if (body === undefined) return edge.leave(bodyBytes);
+      const service = this.service ?? (await this.load());
+      if (service instanceof Problem) refuse(edge, request, response, service);
+      else await service.answer(request, response, target, body);
+      edge.leave(bodyBytes);
+    });
+  }
+
+  private tick(): void {
+    if (this.service !== undefined) this.service.tick(UPKEEP_INTERVAL_MS);
+    else if (catalogOf(this.edge.config.buckets) !== undefined) void this.load();
+  }
+
+  private async load(): Promise<Service | Problem> {
+    try {
+      SERVICE.checkRelease();
+      const { Service } = await import("./service.js");
+      this.service ??= new Service(this.edge, this.survey);
+      return this.service;
+    } catch (error) {
+      return new Problem("unavailable", `this node cannot load its API for DynamoDB: ${(error as Error).message}`);
+    }
+  }
+}
+
+/**
+ * Why the request's token does not let it in, or undefined. Each operation checks the roles for its tables.
+ *
+ * A signature cannot be verified, because nodes keep only the hashes of tokens. So the token itself comes as the session
+ * token or as the access key id, and is moved to the header in which all other code looks for it. SDKs always send
+ * credentials, so those that are not meant as a token count as none.
+ */
+export function credentialsRefusal(access: Access, request: HttpRequest): Problem | undefined {
+  const { headers } = request;
+  const [keyId, , region] = credentialOf(headers);
+  const token = [headers["x-amz-security-token"], keyId].find(
+    (text) =>
+      typeof text === "string" &&
+      (text.startsWith(TOKEN_PREFIX) || access.tokenOf({ headers: { authorization: `Bearer ${text}` } })),
+  );
+  if (token !== undefined) Object.assign(headers, { authorization: `Bearer ${token}`, "x-amz-region-set": region });
+  const refusal = access.refusal(request, { role: "token", bucket: undefined });
+  return refusal?.code === "unauthorized" && token === undefined ? NO_TOKEN : refusal;
+}

@@ -1,0 +1,17 @@
+/**
+ * The node's own failures and refusals, as errors of DynamoDB's API.
+ */
+import type { Failure } from "../../core/coordinator/coordinator.js";
+import { type Problem, problemOf } from "../http/problem.js";
+import { DynamoError } from "./errors.js";
+import { wireErrorOf } from "./wire.js";
+
+export function errorOfProblem(problem: Problem): DynamoError {
+  const { type, message, status } = wireErrorOf(problem);
+  return new DynamoError(type, message, {}, status);
+}
+
+/** A write that may have been made is always a 500. */
+export function errorOfFailure(failure: Failure): DynamoError {
+  return errorOfProblem(problemOf(failure, []));
+}

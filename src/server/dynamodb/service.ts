@@ -1,0 +1,100 @@
+/**
+ * DynamoDB's API on one node: it runs the operation that a request names, and sends its answer or its error.
+ */
+
+import { asBuffer, textOf } from "../../util/bytes.js";
+import { OnceAMinute } from "../../util/once-a-minute.js";
+import type { Edge } from "../http/server/edge.js";
+import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
+import { sendTogether } from "../http/server/responses.js";
+import type { Survey } from "../http/survey/survey.js";
+import { RequestCall } from "./call.js";
+import { DynamoError, malformed } from "./errors.js";
+import { itemOperations } from "./items/operations.js";
+import type { Input, Output } from "./operation.js";
+import { callKey, Retries } from "./retries.js";
+import { TableCache } from "./tables/cache.js";
+import { tableOperations } from "./tables/operations.js";
+import { Upkeep } from "./tables/upkeep.js";
+import { unsupportedOperation } from "./unsupported.js";
+import { isObject } from "./values/check.js";
+import { answerHeaders, errorAnswer, type Target, type WireError } from "./wire.js";
+
+const INTERNAL: WireError = { type: "InternalServerError", message: "see the log of this node", status: 500 };
+
+export class Service {
+  private readonly operations: ReadonlyMap<string, (input: Input, call: RequestCall) => Output | Promise<Output>>;
+  private readonly tables: TableCache;
+  private readonly upkeep: Upkeep;
+  private readonly retries = new Retries();
+  private readonly warnings = new OnceAMinute();
+
+  constructor(
+    private readonly edge: Edge,
+    survey: Survey,
+  ) {
+    this.tables = new TableCache(edge);
+    this.upkeep = new Upkeep(edge);
+    this.operations = new Map(Object.entries({ ...itemOperations(edge), ...tableOperations(survey) }));
+  }
+
+  /** Answers a request whose body has been read. It never rejects. */
+  async answer(request: HttpRequest, response: HttpResponse, target: Target, body: Uint8Array): Promise<void> {
+    const { edge } = this;
+    // Clients choose the name, so only known ones become labels.
+    const operation = this.operations.has(target.name) ? target.name : "unsupported";
+    let result = "ok";
+    try {
+      const output = await this.run(request, target, body);
+      const bytes = output instanceof Uint8Array ? output : Buffer.from(jsonOf(output));
+      sendTogether(edge, response, 200, answerHeaders(bytes), bytes);
+    } catch (thrown) {
+      const error = thrown instanceof DynamoError ? thrown : this.unexpected(operation, thrown);
+      const answer = errorAnswer(error);
+      sendTogether(edge, response, answer.status, answer.headers, answer.body);
+      result = error.type;
+    }
+    edge.meter.count("murmur_dynamodb_requests_total", { operation, result });
+  }
+
+  /** Does the background work. It is called every `intervalMs`. */
+  tick(intervalMs: number): void {
+    this.retries.age(intervalMs);
+    void this.upkeep.run(intervalMs);
+  }
+
+  private run(request: HttpRequest, { name, changes }: Target, body: Uint8Array): Output | Promise<Output> {
+    const { edge } = this;
+    const operation = this.operations.get(name);
+    if (operation === undefined) throw unsupportedOperation(name);
+    const input = inputOf(body);
+    const call = new RequestCall(edge, request, body.length, this.tables);
+    const id = changes && request.headers["amz-sdk-invocation-id"];
+    if (typeof id !== "string") return operation(input, call);
+    const key = callKey(id, name, edge.access?.tokenOf(request)?.id ?? "", body);
+    return this.retries.once(key, async () => jsonOf(await operation(input, call)));
+  }
+
+  private unexpected(operation: string, thrown: unknown): WireError {
+    const times = this.warnings.count(performance.now());
+    const error = thrown instanceof Error ? thrown.stack : String(thrown);
+    if (times > 0) this.edge.log.warn("internal error in a request of DynamoDB's API", { operation, error, times });
+    return INTERNAL;
+  }
+}
+
+function inputOf(body: Uint8Array): Input {
+  let json: unknown;
+  try {
+    json = JSON.parse(textOf(body) ?? "");
+  } catch {
+    throw malformed("The request is not JSON in UTF-8");
+  }
+  if (!isObject(json)) throw malformed("The request must be an object");
+  return json;
+}
+
+function jsonOf(output: Output): string {
+  if (typeof output === "string") return output;
+  return output instanceof Uint8Array ? asBuffer(output).toString() : JSON.stringify(output);
+}

@@ -1,0 +1,99 @@
+/**
+ * A table as DescribeTable shows it.
+ */
+import { type Capacities, type Definition, type IndexDefinition, keyAttributesOf } from "./definition.js";
+import type { KeyAttribute } from "./table.js";
+
+/** The warm throughput that DynamoDB reports for a new table which is billed per request. */
+const ON_DEMAND_UNITS = { ReadCapacityUnits: 12_000, WriteCapacityUnits: 4000 };
+
+export interface Size {
+  readonly items: number;
+  readonly bytes: number;
+}
+
+/** What is known of a table beside its definition. */
+export interface Condition {
+  readonly status: "CREATING" | "ACTIVE" | "DELETING";
+  /** The stored names of the indexes that are not built yet. */
+  readonly unbuilt: readonly string[];
+  /** The size of the table, or of one of its indexes. */
+  readonly sizeOf?: (index?: IndexDefinition) => Size;
+}
+
+export function descriptionOf(table: Definition, condition: Condition): object {
+  const { capacities, onDemandSinceMs, tableClass } = table;
+  const size = condition.sizeOf?.();
+  const indexes = (areGlobal: boolean) => {
+    const chosen = table.indexes.filter(({ isGlobal }) => isGlobal === areGlobal);
+    return chosen.length === 0 ? undefined : chosen.map((index) => indexDescription(table, index, condition));
+  };
+  return {
+    TableName: table.name,
+    TableArn: table.arn,
+    TableId: table.id,
+    TableStatus: condition.status,
+    CreationDateTime: table.createdMs / 1000,
+    AttributeDefinitions: keyAttributesOf(table).map(({ name, type }) => ({
+      AttributeName: name,
+      AttributeType: type,
+    })),
+    KeySchema: keySchemaOf([table.partitionKey], table.sortKey === undefined ? [] : [table.sortKey]),
+    LocalSecondaryIndexes: indexes(false),
+    GlobalSecondaryIndexes: indexes(true),
+    ItemCount: size?.items ?? 0,
+    TableSizeBytes: size?.bytes ?? 0,
+    BillingModeSummary: onDemandSinceMs && {
+      BillingMode: capacities.ProvisionedThroughput === undefined ? "PAY_PER_REQUEST" : "PROVISIONED",
+      LastUpdateToPayPerRequestDateTime: onDemandSinceMs / 1000,
+    },
+    ...capacitiesDescription(capacities),
+    TableClassSummary: tableClass && { TableClass: tableClass },
+    DeletionProtectionEnabled: table.isProtected,
+  };
+}
+
+function indexDescription(table: Definition, index: IndexDefinition, condition: Condition): object {
+  const { type, attributes } = index.projection;
+  const size = condition.sizeOf?.(index);
+  const common = {
+    IndexName: index.name,
+    IndexArn: `${table.arn}/index/${index.name}`,
+    KeySchema: keySchemaOf(index.partitionKey, index.sortKey),
+    Projection: { ProjectionType: type, NonKeyAttributes: type === "INCLUDE" ? attributes : undefined },
+    ItemCount: size?.items ?? 0,
+    IndexSizeBytes: size?.bytes ?? 0,
+  };
+  if (!index.isGlobal) return common;
+  const status = condition.unbuilt.includes(index.storedName)
+    ? { IndexStatus: "CREATING", Backfilling: true }
+    : { IndexStatus: condition.status };
+  return { ...common, ...status, ...capacitiesDescription(index.capacities) };
+}
+
+function keySchemaOf(partitionKey: readonly KeyAttribute[], sortKey: readonly KeyAttribute[]): object[] {
+  return [
+    ...partitionKey.map(({ name }) => ({ AttributeName: name, KeyType: "HASH" })),
+    ...sortKey.map(({ name }) => ({ AttributeName: name, KeyType: "RANGE" })),
+  ];
+}
+
+function capacitiesDescription({ ProvisionedThroughput, OnDemandThroughput, WarmThroughput }: Capacities): object {
+  const warm = ProvisionedThroughput ?? ON_DEMAND_UNITS;
+  return {
+    ProvisionedThroughput: {
+      NumberOfDecreasesToday: 0,
+      ReadCapacityUnits: 0,
+      WriteCapacityUnits: 0,
+      ...ProvisionedThroughput,
+    },
+    OnDemandThroughput,
+    // Terraform waits until this status is ACTIVE.
+    WarmThroughput: {
+      ReadUnitsPerSecond: warm.ReadCapacityUnits,
+      WriteUnitsPerSecond: warm.WriteCapacityUnits,
+      ...WarmThroughput,
+      Status: "ACTIVE",
+    },
+  };
+}

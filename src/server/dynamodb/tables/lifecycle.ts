@@ -1,0 +1,111 @@
+/**
+ * How tables are created, changed and deleted.
+ *
+ * A change writes the definition first, and `settle` then makes the cluster log match it. A deletion drops the bucket
+ * first, and `settle` then removes the definition. Any node may settle any table at any time, so a change whose node has
+ * died is finished by the next request for that table, or by the upkeep.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { decideForAll } from "../../http/layout/deciding.js";
+import type { Edge } from "../../http/server/edge.js";
+import { DynamoError, invalid } from "../errors.js";
+import { Catalog, type Entry } from "./catalog.js";
+import type { Definition } from "./definition.js";
+import { bucketCreation, freshState, indexChanges, isSettled, localState, phaseOf, unlessRefused } from "./logged.js";
+import { newBucketName } from "./names.js";
+
+/** Each change of the cluster log stores its whole state, which names every table. */
+const TABLES_MAX = 1000;
+
+export function noSuchTable(name: string): DynamoError {
+  return new DynamoError("ResourceNotFoundException", `Requested resource not found: Table: ${name} not found`);
+}
+
+export class Lifecycle {
+  constructor(
+    readonly edge: Edge,
+    /** Who makes the changes, for the cluster log. */
+    readonly by: string = edge.node.self,
+  ) {}
+
+  async create(table: Definition): Promise<void> {
+    const { edge } = this;
+    // Without a majority of the log, the request must fail before it has written anything.
+    await freshState(edge);
+    if ([...edge.config.buckets.values()].filter((each) => each.dynamodb?.table).length >= TABLES_MAX) {
+      throw new DynamoError("LimitExceededException", `A cluster has at most ${TABLES_MAX} tables`);
+    }
+    const catalog = Catalog.known(edge) ?? (await this.createCatalog());
+    for (let isWritten = false; !isWritten; ) {
+      const { table: present, version } = await this.settle(catalog, table.name);
+      if (present !== undefined) throw new DynamoError("ResourceInUseException", `Table already exists: ${table.name}`);
+      isWritten = await catalog.replace(table.name, version, table);
+    }
+    await this.settle(catalog, table.name);
+  }
+
+  /** `edit` is called again if another request has changed the table meanwhile. */
+  async change(name: string, edit: (table: Definition) => Definition): Promise<Definition> {
+    for (;;) {
+      const { catalog, table, version } = await this.existing(name);
+      const edited = edit(table);
+      if (!(await catalog.replace(name, version, edited))) continue;
+      await this.settle(catalog, name);
+      return edited;
+    }
+  }
+
+  async delete(name: string): Promise<Definition> {
+    const { catalog, table, version } = await this.existing(name);
+    if (table.isProtected) {
+      throw invalid(
+        "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first.",
+      );
+    }
+    await catalog.replace(name, version, undefined);
+    const bare = { ...table, indexes: [], timeToLive: undefined };
+    unlessRefused(await decideForAll(this, ({ state }) => ({ kind: "alter", changes: indexChanges(state, bare) })));
+    await this.settle(catalog, name);
+    return table;
+  }
+
+  /** Finishes the last change of a table, and returns its entry. */
+  async settle(catalog: Catalog, name: string): Promise<Entry> {
+    for (;;) {
+      const before = localState(this.edge);
+      const entry = await catalog.read(name);
+      const { table } = entry;
+      if (table === undefined || isSettled(before, table)) return entry;
+      if (phaseOf(before, table) === "dropped") {
+        await catalog.replace(name, entry.version, undefined);
+        continue;
+      }
+      const changes = indexChanges(before, table);
+      const decided = await decideForAll(this, (view) => {
+        const phase = phaseOf(view.state, table);
+        if (phase === "new") return bucketCreation(view, table.bucket, { table: name });
+        // Indexes that have changed since the read may belong to a later definition, which this one must not undo.
+        const isCurrent = isDeepStrictEqual(changes, indexChanges(view.state, table));
+        return phase === "live" && isCurrent && changes.length > 0 ? { kind: "alter", changes } : undefined;
+      });
+      unlessRefused(decided);
+    }
+  }
+
+  private async existing(name: string) {
+    await freshState(this.edge);
+    const catalog = Catalog.known(this.edge);
+    const entry = catalog && (await this.settle(catalog, name));
+    if (catalog === undefined || entry?.table === undefined) throw noSuchTable(name);
+    return { catalog, table: entry.table, version: entry.version };
+  }
+
+  private async createCatalog(): Promise<Catalog> {
+    const { edge } = this;
+    const name = newBucketName("dynamodb");
+    unlessRefused(
+      await decideForAll(this, (view) => (Catalog.known(edge) ? undefined : bucketCreation(view, name, {}))),
+    );
+    return Catalog.known(edge) as Catalog;
+  }
+}

@@ -1,0 +1,173 @@
+/**
+ * The operations on tables, their tags and their time to live, and those that tools ask before they use a table.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { operatorOf } from "../../http/layout/deciding.js";
+import type { Survey } from "../../http/survey/survey.js";
+import type { RequestCall } from "../call.js";
+import { DynamoError, excerpt, invalid } from "../errors.js";
+import type { Input } from "../operation.js";
+import { type Shape, validate } from "../shapes.js";
+import { targetOf } from "../wire.js";
+import { currentTable } from "./cache.js";
+import { Catalog } from "./catalog.js";
+import { created, tagged, untagged, updated, withTimeToLive } from "./changes.js";
+import type { Definition } from "./definition.js";
+import { type Condition, descriptionOf } from "./description.js";
+import { Lifecycle, noSuchTable } from "./lifecycle.js";
+import { localState, phaseOf } from "./logged.js";
+import { ACCOUNT, isArn, nameIn, regionOf } from "./names.js";
+import * as requests from "./requests.js";
+
+type TableOperation = (input: Input, call: RequestCall) => object | Promise<object>;
+
+const BUILD_WAIT_MS = 2000;
+/** DynamoDB's default quotas. Nothing enforces them here. */
+const LIMITS = {
+  AccountMaxReadCapacityUnits: 80_000,
+  AccountMaxWriteCapacityUnits: 80_000,
+  TableMaxReadCapacityUnits: 40_000,
+  TableMaxWriteCapacityUnits: 40_000,
+};
+const NO_CONTINUOUS_BACKUPS = {
+  ContinuousBackupsStatus: "DISABLED",
+  PointInTimeRecoveryDescription: { PointInTimeRecoveryStatus: "DISABLED" },
+};
+
+export function tableOperations(survey: Survey): Record<string, TableOperation> {
+  return {
+    async CreateTable(input, call) {
+      const request = named(requests.CREATE_TABLE, input);
+      const lifecycle = administer(call, request.TableName);
+      const table = created(request, regionOf(call.request.headers), call.edge.wallMs());
+      await lifecycle.create(table);
+      return { TableDescription: await describedSoon(survey, table) };
+    },
+    async UpdateTable(input, call) {
+      const request = named(requests.UPDATE_TABLE, input);
+      const table = await change(call, request.TableName, (before) => updated(before, request, call.edge.wallMs()));
+      return { TableDescription: await describedSoon(survey, table) };
+    },
+    async DeleteTable(input, call) {
+      const { TableName } = named(requests.ONE_TABLE, input);
+      const table = await administer(call, TableName).delete(TableName);
+      return { TableDescription: descriptionOf(table, { status: "DELETING", unbuilt: [] }) };
+    },
+    async DescribeTable(input, call) {
+      const table = await visibleTable(call, named(requests.ONE_TABLE, input).TableName);
+      return { Table: descriptionOf(table, await conditionOf(survey, table)) };
+    },
+    ListTables: listTables,
+    async UpdateTimeToLive(input, call) {
+      const { TableName, TimeToLiveSpecification } = named(requests.UPDATE_TIME_TO_LIVE, input);
+      const { AttributeName, Enabled } = TimeToLiveSpecification;
+      await change(call, TableName, (table) => withTimeToLive(table, AttributeName, Enabled));
+      return { TimeToLiveSpecification };
+    },
+    async DescribeTimeToLive(input, call) {
+      const { timeToLive } = await visibleTable(call, named(requests.ONE_TABLE, input).TableName);
+      const TimeToLiveStatus = timeToLive === undefined ? "DISABLED" : "ENABLED";
+      return { TimeToLiveDescription: { TimeToLiveStatus, AttributeName: timeToLive?.attribute } };
+    },
+    async TagResource(input, call) {
+      const { ResourceArn, Tags } = validate(requests.TAG_RESOURCE, input);
+      await byArn(ResourceArn, (name) => change(call, name, (table) => tagged(table, Tags)));
+      return {};
+    },
+    async UntagResource(input, call) {
+      const { ResourceArn, TagKeys } = validate(requests.UNTAG_RESOURCE, input);
+      await byArn(ResourceArn, (name) => change(call, name, (table) => untagged(table, TagKeys)));
+      return {};
+    },
+    async ListTagsOfResource(input, call) {
+      const { ResourceArn } = validate(requests.LIST_TAGS, input);
+      return { Tags: (await byArn(ResourceArn, (name) => visibleTable(call, name))).tags };
+    },
+    DescribeContinuousBackups: (input, call) => continuousBackups(named(requests.ONE_TABLE, input), call),
+    UpdateContinuousBackups: (input, call) => continuousBackups(named(requests.UPDATE_CONTINUOUS_BACKUPS, input), call),
+    DescribeLimits: () => LIMITS,
+    DescribeEndpoints: (_, { request }) => ({
+      Endpoints: [{ Address: request.headers.host, CachePeriodInMinutes: 1440 }],
+    }),
+  };
+}
+
+/** Validates a request about one table, and replaces an ARN by the table's name. */
+function named<Request extends { readonly TableName: string }>(shape: Shape<Request>, input: Input): Request {
+  if ((input.TableName ?? undefined) === undefined) {
+    throw invalid("The parameter 'TableName' is required but was not present in the request");
+  }
+  const request = validate(shape, input);
+  return { ...request, TableName: nameIn(request.TableName) };
+}
+
+/** Checks that the request may change the table, and logs it like other administration. */
+function administer(call: RequestCall, name: string): Lifecycle {
+  const { edge, request } = call;
+  call.requireRole("admin", name);
+  const [token, address] = [edge.access?.tokenOf(request)?.id, request.socket.remoteAddress];
+  edge.log.info("administration", { request: `${targetOf(request).name} ${name}`, token, address });
+  return new Lifecycle(edge, operatorOf(call));
+}
+
+function change(call: RequestCall, name: string, edit: (table: Definition) => Definition): Promise<Definition> {
+  return administer(call, name).change(name, edit);
+}
+
+async function visibleTable(call: RequestCall, name: string): Promise<Definition> {
+  if (!call.maySee(name)) call.requireRole("read", name);
+  const catalog = await Catalog.find(call.edge);
+  const table = catalog && (await currentTable(catalog, name));
+  if (table === undefined) throw noSuchTable(name);
+  return table;
+}
+
+async function listTables(input: Input, call: RequestCall): Promise<object> {
+  const { ExclusiveStartTableName, Limit = requests.LISTED_MAX } = validate(requests.LIST_TABLES, input);
+  const TableNames: string[] = [];
+  for await (const table of (await Catalog.find(call.edge))?.all(ExclusiveStartTableName) ?? []) {
+    if (!call.maySee(table.name) || phaseOf(localState(call.edge), table) === "dropped") continue;
+    if (TableNames.length === Limit) return { TableNames, LastEvaluatedTableName: TableNames.at(-1) };
+    TableNames.push(table.name);
+  }
+  return { TableNames };
+}
+
+function isNotFound(error: unknown): boolean {
+  return error instanceof DynamoError && error.type === "ResourceNotFoundException";
+}
+
+/** Uses the table of an ARN. Like DynamoDB, it denies access to an unknown table of another account. */
+function byArn(arn: string, use: (name: string) => Promise<Definition>): Promise<Definition> {
+  if (!isArn(arn)) throw invalid(`Invalid TableArn: Invalid ResourceArn provided as input ${excerpt(arn)}`);
+  return use(nameIn(arn)).catch((error: unknown) => {
+    if (!isNotFound(error) || arn.includes(`:${ACCOUNT}:`)) throw error;
+    throw new DynamoError("AccessDeniedException", `${arn} is no table of this cluster, whose account is ${ACCOUNT}`);
+  });
+}
+
+async function continuousBackups({ TableName }: { readonly TableName: string }, call: RequestCall): Promise<object> {
+  await visibleTable(call, TableName).catch((error: unknown) => {
+    throw isNotFound(error) ? new DynamoError("TableNotFoundException", `Table not found: ${TableName}`) : error;
+  });
+  return { ContinuousBackupsDescription: NO_CONTINUOUS_BACKUPS };
+}
+
+async function conditionOf(survey: Survey, { bucket, indexes }: Definition): Promise<Condition> {
+  const reports = indexes.length === 0 ? [] : (await survey.indexes(bucket)).indexes;
+  const built = reports.flatMap(({ name, state }) => (state === "built" ? name : []));
+  const unbuilt = indexes.filter(({ storedName }) => !built.includes(storedName));
+  // A local index has no status of its own.
+  const status = unbuilt.every(({ isGlobal }) => isGlobal) ? "ACTIVE" : "CREATING";
+  return { status, unbuilt: unbuilt.map(({ storedName }) => storedName) };
+}
+
+/** Gives new indexes a moment to be built. That spares the SDKs' waiters their pause of 20 seconds. */
+async function describedSoon(survey: Survey, table: Definition): Promise<object> {
+  const untilMs = performance.now() + BUILD_WAIT_MS;
+  for (let pauseMs = 5; ; pauseMs *= 2) {
+    const condition = await conditionOf(survey, table);
+    if (condition.unbuilt.length === 0 || performance.now() + pauseMs > untilMs) return descriptionOf(table, condition);
+    await sleep(pauseMs);
+  }
+}
