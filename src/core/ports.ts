@@ -74,6 +74,7 @@ export const ABILITIES = [
   "clear", // the marks of cleared ranges (core/crdt/clear-mark.ts), and core/rpc/clear-messages.ts
   "clock-check", // the message of that name
   "disk-news", // the field `disk` of a sync
+  "drop", // the commands of core/cluster-log/drop.ts, and the stored names that they give to buckets
   "feed", // feeds of changes, and the command `alter` of the cluster log
   "fetch", // the message `sync-fetch`
   "folded-sums", // merges in which the sums of the state that has forgotten more ids count (core/crdt/idempotency.ts)

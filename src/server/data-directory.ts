@@ -9,7 +9,6 @@ import { rulesText } from "../core/membership/shared-settings.js";
 import { asAtFirst, contradictions, type StartRefusal } from "../core/node/live-config.js";
 import { type Storage, StorageDamage, type Write } from "../core/ports.js";
 import { ownKey, ownRecord, readOwnRecord, SPACE } from "../core/replica/rows.js";
-import { storedBuckets } from "../core/replica/stored-buckets.js";
 import {
   computeLayout,
   decodeLayout,
@@ -22,6 +21,7 @@ import {
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { equalBytes, MalformedBytes, utf8 } from "../util/bytes.js";
 import { hiddenRedisKeys } from "./hidden-redis-keys.js";
+import { presentBuckets } from "./present-buckets.js";
 import { knownRemoval } from "./removal.js";
 
 const RECORD_KEY = ownKey("layout");
@@ -167,12 +167,8 @@ export function storedLayout(storage: Pick<Storage, "durable">): Layout | "damag
  * Compares the type and the replication of buckets with those of their stored rows. Returns a refusal for each
  * bucket whose rows could not be read or found any more.
  */
-export function changedBuckets(
-  storage: Pick<Storage, "scan">,
-  config: ClusterConfig,
-  { placements }: Layout,
-): StartRefusal[] {
-  return storedBuckets(storage).flatMap(({ bucket, type, placement }) => {
+export function changedBuckets(storage: Readable, config: ClusterConfig, { placements }: Layout): StartRefusal[] {
+  return presentBuckets(storage).flatMap(({ bucket, type, placement }) => {
     const declared = config.buckets.get(bucket) ?? config.defaults;
     const stored = placements[placement]?.replication ?? declared.replication;
     const was = `${inWordsOfFile(type)} with replication ${replicationText(stored)}`;
@@ -180,7 +176,7 @@ export function changedBuckets(
     const declaredType = inWordsOfFile(declared.cells === undefined ? lattice : `${declared.type} of ${lattice}`);
     const is = `${declaredType} with replication ${replicationText(declared.replication)}`;
     if (was === is) return [];
-    const sentence = `bucket ${bucket} was stored as ${was}, and the cluster file says ${is}: set it back, or use a new bucket`;
+    const sentence = `bucket ${bucket} was stored as ${was}, and the cluster file says ${is}: set it back, or use a new bucket; the line may change after this node has run through \`murmur bucket drop ${bucket}\`, which deletes the keys`;
     return { at: ["buckets", bucket], sentence };
   });
 }
@@ -203,7 +199,7 @@ export function noteRedisRules(storage: Storage, config: ClusterConfig): string 
   if (before === now) return undefined;
   storage.commit([ownRecord(RULES_KEY, utf8(now))], () => {});
   storage.release();
-  if (storedBuckets(storage).length === 0) return undefined;
+  if (presentBuckets(storage).length === 0) return undefined;
   const remedy = "keys stay in their former buckets, where Redis' clients do not find them; export and import them";
   return `redis.rules were ${before}, and are ${now}: ${remedy}`;
 }

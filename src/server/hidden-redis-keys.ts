@@ -15,7 +15,7 @@ import {
   stateOfRecord,
 } from "../core/replica/rows.js";
 import { readSlice, type Slice, type SliceSize } from "../core/replica/slice.js";
-import { storedBuckets } from "../core/replica/stored-buckets.js";
+import { presentBuckets } from "./present-buckets.js";
 
 type Readable = Pick<Storage, "durable" | "scan">;
 
@@ -50,13 +50,13 @@ function wasExact(storage: Readable): boolean {
 }
 
 function holdsValues(storage: Readable, bucket: string): boolean {
-  const stored = storedBuckets(storage).find((each) => each.bucket === bucket);
+  const stored = presentBuckets(storage).find((each) => each.bucket === bucket);
   const lattice: AnyLattice | undefined = stored && latticeNamed(stored.type);
   if (lattice === undefined) return false;
   const nowMs = Date.now();
   // A damaged row is left to the checks of its other replicas.
   const hasValue = ({ key, value }: Row): boolean =>
-    bucketOfRow(key) === bucket &&
+    bucketOfRow(key) === stored?.storedName &&
     isSoundRecord(key, value) &&
     !lattice.isAbsent(lattice.decode(stateOfRecord(key, value)), nowMs);
   for (let from: Uint8Array | undefined = ALL_ROWS.from; from !== undefined; ) {

@@ -275,7 +275,9 @@ class Starting {
     const wish = record && wishOf(config, layout, record.state);
     if (wish !== undefined) log.warn(wish);
     const announced = asAnnounced(config, layout, record?.state);
-    const peerSettings = new PeerSettings(node.id, sharedSettingsOf(announced, node), log, () => this.onOtherLayout());
+    const peerSettings = new PeerSettings(node.id, sharedSettingsOf(announced, node, config), log, () =>
+      this.onOtherLayout(),
+    );
     for (const ability of requiredAbilitiesIn(storage)) peerSettings.requiredAbilities.add(ability);
     const isAsking = mayAsk && record === undefined;
     this.announce(peerSettings, node, record, isAsking);

@@ -18,6 +18,7 @@ import { type SettingDifference, UNKNOWN } from "../core/membership/shared-setti
 import type { Node } from "../core/node/node.js";
 import type { ReplicaCopy } from "../core/node/replicas.js";
 import type { NodeId } from "../core/ports.js";
+import { storedNameOf } from "../core/ring/generations.js";
 import type { Layout } from "../core/ring/layout.js";
 import { type MissingCopies, missingCopiesOf } from "../core/ring/missing-copies.js";
 import { PHASES } from "../core/ring/topology.js";
@@ -224,7 +225,7 @@ function bucketStatus({ ring }: Node, bucket: string, settings: BucketConfig): C
   const placement = ring.placementOf(bucket);
   const replication = ring.layout.placements[placement]?.replication;
   const writes = isAgreed ? "agreed" : undefined;
-  const { feed, indexes = [] } = ring.features.get(bucket) ?? {};
+  const { feed, indexes = [] } = ring.features.get(storedNameOf(ring.topology.drops, bucket)) ?? {};
   return {
     type,
     cells,

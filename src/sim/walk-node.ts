@@ -26,6 +26,7 @@ import { SimMeter } from "./meter.js";
 import type { WalkStorage } from "./walk-storage.js";
 
 const YES = () => true;
+const SOUND_REPLICA = { isForgotten: () => false, hasRoomFor: YES, onDamaged: () => {} };
 const AGREED = latticeNamed("agreed") as AnyLattice;
 export const SKEW_MS = 10;
 export const LIMITS: Limits = {
@@ -120,7 +121,7 @@ export class WalkNode {
       entryAges,
       latticeOf: () => AGREED,
       bucketRefusal: () => undefined,
-      replica: { isOwnAndReady: isReady, countsForWrites: isReady, hasRoomFor: YES, onDamaged: () => {} },
+      replica: { ...SOUND_REPLICA, isOwnAndReady: isReady, countsForWrites: isReady },
       isAdmitted: () => this.acceptorStatus.isAdmitted,
       isConfirmed: () => true,
     });

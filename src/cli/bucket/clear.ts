@@ -82,7 +82,7 @@ export async function clearBucket(bucket: string, options: ClearOptions): Promis
 }
 
 /** Asks the question, and ends the command unless the answer is yes. */
-async function confirm(question: string): Promise<void> {
+export async function confirm(question: string): Promise<void> {
   const { stdin, stderr } = invocation();
   stderr.write(`${question} [y/N] `);
   const lines = createInterface({ input: stdin });

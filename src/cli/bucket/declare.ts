@@ -52,4 +52,17 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
   withClusterOptions(clear).action(async (name, options) =>
     onExit(await (await import("./clear.js")).clearBucket(name, options)),
   );
+  addDrop(bucket, onExit);
+}
+
+function addDrop(bucket: Command, onExit: OnExit): void {
+  const drop = declare(bucket, "drop", "remove a bucket with all its keys, after a question; its name is then free", [
+    "murmur bucket drop trial",
+    "murmur bucket drop trial --yes",
+  ])
+    .argument("<name>")
+    .option("-y, --yes", "do not ask");
+  withClusterOptions(drop).action(async (name, options) =>
+    onExit(await (await import("./drop.js")).dropBucket(name, options)),
+  );
 }

@@ -24,7 +24,8 @@ export async function openClusterLog(options: ClusterOptions): Promise<AskCluste
   return async <Report>(method: ClusterRequest["method"], path: string, query: ClusterRequest["query"] = {}) => {
     const answer = await cluster.ask({ method, path, query });
     if (answer.status === 200) return jsonOf(answer) as Report;
-    if (answer.status !== 404 || answer.body.includes("no-such-index")) throw problemFailure(answer);
+    if (answer.status !== 404 || /no-such-index|there is no bucket/.test(answer.body.toString()))
+      throw problemFailure(answer);
     throw new CommandFailure(
       EXIT.failure,
       `${answer.url} runs a version without this command: upgrade all nodes first`,

@@ -6,9 +6,9 @@ import { readStateRecord } from "../../core/cluster-log/records.js";
 import { type ClusterState, isLater, kindOfRows, positionOf } from "../../core/cluster-log/state.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { StartRefusal } from "../../core/node/live-config.js";
-import { storedBuckets } from "../../core/replica/stored-buckets.js";
 import { missingCopiesOf, missingCopiesText } from "../../core/ring/missing-copies.js";
 import { startRefusals } from "../../server/data-directory.js";
+import { presentBuckets } from "../../server/present-buckets.js";
 import { inspectStore } from "../../server/storage/inspect.js";
 import { list } from "../../util/words.js";
 import type { ConfigWarning } from "./warnings.js";
@@ -35,7 +35,7 @@ export function checkStores(config: ClusterConfig, data: string): CheckedStores 
     };
     const found = inspectStore(resolve(data, id), (storage) => ({
       refusals: startRefusals(storage, config, id),
-      buckets: storedBuckets(storage),
+      buckets: presentBuckets(storage),
       state: readStateRecord(storage)?.state,
     }));
     if (found.kind === "refused") refuse({ at: ["nodes", index], sentence: found.sentence });
@@ -62,6 +62,7 @@ export function checkStores(config: ClusterConfig, data: string): CheckedStores 
 function typeWarnings(config: ClusterConfig, state: ClusterState, withRows: ReadonlySet<string>): ConfigWarning[] {
   if (state.topology.old.members.length === 1) return [];
   return [...config.buckets].flatMap(([name, { type, cells }]) => {
+    if (state.topology.drops?.generations.has(name)) return [];
     const first = state.buckets.get(name)?.settings;
     if (first === undefined || withRows.has(name) || (first.type === type && first.cells === cells)) return [];
     const remedy = "if nodes still run with that type, stop them all before you start one, or they refuse it";

@@ -4,7 +4,7 @@
  */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { storedBuckets } from "../../core/replica/stored-buckets.js";
+import { presentBuckets } from "../../server/present-buckets.js";
 import { withBackup } from "../../server/storage/backup-rows.js";
 import { configPath, loadConfig } from "../connection/cluster.js";
 import { defaultFile, projectAt } from "../connection/project.js";
@@ -47,7 +47,7 @@ export function keepDataReadable({ config, data }: { readonly config?: string; r
 function ordinaryBuckets(store: string): readonly string[] {
   if (!existsSync(store)) return [];
   try {
-    return withBackup([store], storedBuckets).flatMap(({ bucket, type }) => (type === "register" ? bucket : []));
+    return withBackup([store], presentBuckets).flatMap(({ bucket, type }) => (type === "register" ? bucket : []));
   } catch {
     // The node says what is wrong with its store.
     return [];

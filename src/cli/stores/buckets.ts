@@ -4,6 +4,7 @@
  */
 import { join } from "node:path";
 import { readStateRecord } from "../../core/cluster-log/records.js";
+import { isDropped, publicNameOf } from "../../core/ring/generations.js";
 import { withBackup } from "../../server/storage/backup-rows.js";
 import { type BucketSize, bucketSizesIn } from "../../server/storage/bucket-sizes.js";
 import { EXIT, type ExitCode } from "../exit.js";
@@ -16,19 +17,27 @@ export interface BucketsOptions {
   readonly json?: boolean;
 }
 
+/** Follows the name of a bucket whose records wait for their purge. */
+const DROPPED = " (dropped)";
 const MIB = 1024 * 1024;
 
 export function buckets(ids: readonly string[], options: BucketsOptions): ExitCode {
   const { config, nodes } = nodesHere(ids, options);
   const sums = new Map<string, BucketSize>();
   const types = new Map([...config.buckets].map(([name, { type }]) => [name, type]));
-  const typeOf = ({ bucket }: BucketSize) => types.get(bucket) ?? config.defaults.type;
+  const typeOf = ({ bucket }: BucketSize) =>
+    bucket.endsWith(DROPPED) ? "none" : (types.get(bucket) ?? config.defaults.type);
   let isComplete = true;
   for (const node of nodes) {
     const store = join(options.data ?? config.data, node, "store.db");
     try {
-      for (const size of bucketSizesIn(store)) sums.set(size.bucket, sumOf(size, sums.get(size.bucket)));
-      const logged = withBackup([store], readStateRecord)?.state.buckets ?? [];
+      const sizes = bucketSizesIn(store);
+      const state = withBackup([store], readStateRecord)?.state;
+      for (const size of sizes) {
+        const bucket = publicNameOf(size.bucket) + (state && isDropped(state.topology, size.bucket) ? DROPPED : "");
+        sums.set(bucket, sumOf({ ...size, bucket }, sums.get(bucket)));
+      }
+      const logged = state?.buckets ?? [];
       for (const [name, { settings, isFromFile }] of logged) if (!isFromFile) types.set(name, settings.type);
     } catch (error) {
       sayFailure(`${node} is not counted: ${store} cannot be read: ${(error as Error).message}`);

@@ -36,6 +36,7 @@ import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-conte
 import { hasWaitingChange, type Lock, type Slot } from "../crdt/slot.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
+import { versionsAboveUs } from "../ring/generations.js";
 import type { AgreedRequest, AgreementAnswer, AgreementReply, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 import type { AgreedCells } from "./agreed-cells.js";
@@ -238,7 +239,8 @@ export function writeAgreed(
   };
   const write = new AgreedWrite(parts, request, place, wanted, done);
   const isConditional = wanted.condition.kind !== "always" || wanted.fence !== undefined;
-  const begin = () => write.send(highestTimeUs(request.context));
+  const droppedUs = versionsAboveUs(parts.ring.topology.drops, request.bucket);
+  const begin = () => write.send(Math.max(highestTimeUs(request.context), droppedUs));
   if (isConditional && parts.lostData.covers(() => place.row)) write.ifKnown(begin);
   else begin();
 }

@@ -31,7 +31,8 @@ import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import type { Cancel, Clock, Meter, NodeId, Random } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
-import { partitionOfRow, placementOfRow } from "../replica/rows.js";
+import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
+import { isDropped } from "../ring/generations.js";
 import type { AgreementAnswer, AgreementReply, AgreementStatus, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
@@ -92,6 +93,7 @@ const PAUSE_MS = 4;
 /** Slow owners get so many times the usual wait, or half of the requests' time. The rest is kept for another try. */
 const SLOW_WAITS = 5;
 const CLOCK_OFF = "a replica whose clock is off cannot tell whether the key has expired";
+const DROPPED = "the bucket has just been dropped";
 const PAGE_MISSING =
   "no replica that answers has the recent idempotency keys of this key: start the replicas that are down, or try again in a minute";
 
@@ -126,6 +128,7 @@ export class Proposer {
 
   /** Begins to decide the requests. `promised` is what the last proposer of this cell has left, if anything. */
   begin(promised: PromisedBallot | undefined): void {
+    if (this.endsAtDrop()) return;
     if (promised?.step !== this.acceptors.step || this.isSent) return this.tryAgain();
     // Acceptors check only ballots against their clocks. Under the old ballot they would take a version from a wrong
     // clock, and then refuse all later ballots, which must be above that version.
@@ -165,6 +168,7 @@ export class Proposer {
   private tryAgain(): void {
     const { hybridClock } = this.parts;
     this.acceptors = acceptorsOf(this.parts.ring, this.row);
+    if (this.endsAtDrop()) return;
     const aboveUs = Math.max(
       this.acceptors.aboveUs,
       this.above.timeUs,
@@ -178,6 +182,20 @@ export class Proposer {
       if (ballot === undefined) this.fail("this node cannot stamp, because its disk is full or has failed");
       else this.prepare(ballot);
     });
+  }
+
+  /**
+   * Refuses new values, locks and commits in a dropped bucket, and returns whether no request is left. Acceptors that
+   * know of the drop refuse a proposer that does not, by its step.
+   */
+  private endsAtDrop(): boolean {
+    const { topology } = this.parts.ring;
+    if (topology.drops === undefined || !isDropped(topology, bucketOfRow(this.row))) return false;
+    const isNew = ({ request }: QueuedRequest) => request.op !== undefined || request.step?.kind === "lock";
+    for (const waiting of this.waiting.filter(isNew)) waiting.reply(this.failure("failed", waiting, DROPPED));
+    this.waiting = this.waiting.filter((waiting) => !isNew(waiting));
+    if (this.waiting.length === 0) this.end();
+    return this.isOver;
   }
 
   private prepare(ballot: Stamp): void {

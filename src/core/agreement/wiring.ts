@@ -13,6 +13,7 @@ import { expiryRefusalFor } from "./expire.js";
 import { ExpirySweep } from "./expiry-sweep.js";
 import { withLateMerges } from "./late-merges.js";
 import { BackupHold } from "./transactions/backup-hold.js";
+import { ClosedBuckets } from "./transactions/closed-buckets.js";
 import { versionIn } from "./transactions/own-rows.js";
 import { Transactions } from "./transactions/transactions.js";
 import { Turns } from "./turns/turns.js";
@@ -36,6 +37,7 @@ export interface AgreementParts {
   readonly join: AgreementJoin;
   readonly upkeep: AgreementUpkeep;
   readonly expirySweep: ExpirySweep;
+  readonly closedBuckets: ClosedBuckets;
 }
 
 export function agreementHooksOf({ world, memberAbilities }: NodeBasics): AgreementHooks {
@@ -71,8 +73,11 @@ export function openAgreement(core: DynamoCore, { backupHold }: AgreementHooks):
   };
   const turns = new Turns(single, { rpc: network.rpc, others, isAble: (peer) => network.peers.can(peer, "turns") });
   const versionHere = (row: Uint8Array) => versionIn(world.storage, row);
+  const closedBuckets = new ClosedBuckets(background);
+  core.derived.add(closedBuckets);
   return {
     agreedCells,
+    closedBuckets,
     turns,
     transactions: new Transactions({ ...single, turns, versionHere }, () =>
       core.memberAbilities.lacking("transactions"),

@@ -15,6 +15,7 @@ import { firstTopology, type Progress } from "../ring/topology.js";
 import type { MessageOf, Reply } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
 import { RaftDriver } from "./driver.js";
+import { hasUnfenced } from "./drop.js";
 import { decode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
 import type { ProposalOutcome } from "./log-api.js";
@@ -405,7 +406,8 @@ export class ClusterLog {
     const members = nodesOf(topology);
     const mayFound = () => members[0] === self && members.every((node) => this.nodes().includes(node));
     if (this.isPolling || !(driver.isIdleLeader || (this.leader === undefined && mayFound()))) return;
-    const isBusy = state === undefined || topology.phase !== "stable" || topology.leaving.length > 0;
+    const isBusy =
+      state === undefined || topology.phase !== "stable" || topology.leaving.length > 0 || hasUnfenced(topology);
     this.nextPollMs = world.clock.nowMs() + (isBusy ? 0 : POLL_HEARTBEATS * limits.pingIntervalMs);
     this.isPolling = true;
     this.collectReports(false, (reports) => {

@@ -9,6 +9,7 @@ import type { NodeId } from "../ports.js";
 import type { Layout, LayoutMember } from "../ring/layout.js";
 import { canBeCancelled, type Progress, type Topology } from "../ring/topology.js";
 import { declaredChanges } from "./alter.js";
+import { nextDropCommand } from "./drop.js";
 import type { VoterId } from "./raft-types.js";
 import type { ClusterState, Command, Position } from "./state.js";
 
@@ -55,6 +56,8 @@ export function nextCommand(state: ClusterState, reports: ProgressReports): Comm
     const hasMoved = address !== undefined && JSON.stringify(address) !== JSON.stringify(state.addresses[node]);
     if (hasMoved) return { kind: "address", node, address };
   }
+  const ofDrop = nextDropCommand(topology, (node) => presentReport(topology, reports, node));
+  if (ofDrop !== undefined) return ofDrop;
   if (topology.phase === "stable") {
     const node = topology.leaving.find((each) => presentReport(topology, reports, each)?.undropped === 0);
     return node === undefined ? undefined : { kind: "left", node };

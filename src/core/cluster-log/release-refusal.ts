@@ -27,6 +27,11 @@ export function releaseRefusal(nodes: Nodes, command: Command): string | undefin
     const needed = "changing a bucket's settings needs release 0.4.0 or later on all nodes";
     return refusalWithout(nodes, ["bucket-overrides"], needed, memberAbilities.lacking("bucket-overrides"));
   }
+  const numbers = command.kind === "drop-bucket" || (command.kind === "bucket" && command.isDisposable);
+  if (numbers && topology.drops === undefined) {
+    const needed = `${command.kind === "bucket" ? "a table" : "dropping a bucket"} needs release 0.4.0 or later on all nodes`;
+    return refusalWithout(nodes, ["drop"], needed, memberAbilities.lacking("drop"));
+  }
   if (command.kind !== "alter") return undefined;
   const ofKind = indexKindRefusal(nodes, command.changes);
   if (ofKind !== undefined || topology.features !== undefined) return ofKind;

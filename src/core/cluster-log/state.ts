@@ -10,6 +10,7 @@ import type { Layout, LayoutSpec } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
 import { canBeCancelled, PHASES, type Phase, type Topology } from "../ring/topology.js";
 import { altered, type FeatureChange } from "./alter.js";
+import { type DropCommand, effectOfDrop, withDisposable } from "./drop.js";
 import { nodeOfVoter, type VoterId } from "./raft-types.js";
 
 const HISTORY_MAX = 1000;
@@ -85,7 +86,10 @@ export type Command =
       readonly name: string;
       readonly settings: BucketConfig;
       readonly placementInFile?: number;
-    };
+      /** Set for a random name, which has no rows yet and is never used again. Its drop leaves nothing for ever. */
+      readonly isDisposable?: true;
+    }
+  | DropCommand;
 
 /**
  * A command as the log has it. It has no effect unless `after` is the state's revision: two nodes may decide on the
@@ -186,6 +190,10 @@ function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState
       return withBucket(state, decision);
     case "override":
       return overridden(state, decision.name, decision.overrides);
+    case "drop-bucket":
+    case "fence-buckets":
+    case "forget-buckets":
+      return effectOfDrop(state, decision, decision.atMs);
     case "alter":
       return { topology: altered(topology, decision.changes, decision.atMs) };
     default:
@@ -260,7 +268,8 @@ function withBucket(state: ClusterState, command: BucketCommand): Partial<Cluste
   const buckets = new Map(state.buckets).set(name, { settings, placement: placementFor(state, command), isFromFile });
   // Nodes take requests from the steps beside their own. With two steps between them, one that still takes the bucket
   // for one of the default type exchanges no rows with one that knows it.
-  return { buckets, topology: { ...state.topology, step: state.topology.step + (isFromFile ? 0 : 2) } };
+  const topology = { ...state.topology, step: state.topology.step + (isFromFile ? 0 : 2) };
+  return { buckets, topology: command.isDisposable ? withDisposable(topology, name) : topology };
 }
 
 /**
@@ -276,7 +285,10 @@ function placementFor({ buckets, topology }: ClusterState, { settings, placement
 
 function bucketRefusal(state: ClusterState, command: BucketCommand): string | undefined {
   const { name, settings } = command;
-  const known = state.buckets.get(name)?.settings;
+  const logged = state.buckets.get(name);
+  // After a drop the line may have gone from the files. Only the proposer can know that.
+  const mayBeFree = logged?.isFromFile && state.topology.drops?.generations.has(name);
+  const known = mayBeFree && command.placementInFile === undefined ? undefined : logged?.settings;
   if (known !== undefined) return `the bucket ${name} exists already, as ${kindOfRows(known)}: choose another name`;
   if (placementFor(state, command) >= 0) return undefined;
   const { placements } = state.topology.new ?? state.topology.old;

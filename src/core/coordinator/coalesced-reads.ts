@@ -17,6 +17,7 @@ import type { Hedge } from "../config/cluster.js";
 import { hedgePolicyText } from "../config/hedge-policy.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock, Meter } from "../ports.js";
+import { publicNameOf } from "../ring/generations.js";
 import { type Allowance, SharedAllowance } from "./allowance.js";
 import type { ReadOutcome, ReadRequest } from "./coordinator.js";
 import { type HotKeys, keyNameOf } from "./hot-keys.js";
@@ -63,7 +64,8 @@ export class CoalescedReads {
   /** Reads one key; `done` is called exactly once. Except from the cache, the answer is no older than this call. */
   read(request: ReadRequest, done: OnOutcome): void {
     const keyName = keyNameOf(request.bucket, request.key);
-    this.host.hotKeys.record(keyName, "read");
+    const bucket = publicNameOf(request.bucket);
+    this.host.hotKeys.record(bucket === request.bucket ? keyName : keyNameOf(bucket, request.key), "read");
     const name = nameOfCell(keyName, request.sort);
     const cached = this.cachedFor(name, request);
     if (cached !== undefined) {
@@ -133,7 +135,7 @@ export class CoalescedReads {
   private keep(name: string, { bucket, key, level }: ReadRequest, cached: Cached): void {
     const { hotKeys, limits } = this.host;
     if (limits.hotKeyCacheMs === 0 || level !== "ONE" || !cached.outcome.ok) return;
-    if (!hotKeys.isHot(keyNameOf(bucket, key))) return;
+    if (!hotKeys.isHot(keyNameOf(publicNameOf(bucket), key))) return;
     if (this.cached.size >= CACHED_KEYS_MAX) this.cached.clear();
     this.cached.set(name, cached);
   }

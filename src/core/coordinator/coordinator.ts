@@ -38,7 +38,7 @@ import type { Latencies } from "./replica-latency.js";
 /** The owners of each partition, and the placement of each bucket; see core/ring/ring.ts. */
 interface Ring extends Owners {
   readonly step: number;
-  readonly topology: Pick<Topology, "aboveUs">;
+  readonly topology: Pick<Topology, "aboveUs" | "step" | "drops">;
   /** The sets of owners that must hold a write; the first is the one that reads ask. */
   writeOwnerSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[];
   placementOf(bucket: string): number;

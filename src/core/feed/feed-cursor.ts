@@ -13,6 +13,7 @@ import { asBuffer, equalBytes, MalformedBytes, Reader, utf8, Writer, wordAt } fr
 import { hash128 } from "../../util/hash.js";
 import type { NodeId } from "../ports.js";
 import { isAtRest } from "../replica/tombstones.js";
+import { publicNameOf } from "../ring/generations.js";
 import type { Topology } from "../ring/topology.js";
 import { type JournalPage, keyBytes, sortRange } from "../rpc/feed-messages.js";
 import { bool, list, optional, struct, type TypeOf, u32, u53, u64 } from "../rpc/fields.js";
@@ -86,7 +87,7 @@ export function cursorIn(bucket: string, text: string): Cursor | undefined {
 }
 
 function checksumOf(bucket: string, content: Uint8Array): Uint8Array {
-  return hash128(SEED, new Writer().text(bucket).raw(content).finish()).subarray(0, CHECKSUM_BYTES);
+  return hash128(SEED, new Writer().text(publicNameOf(bucket)).raw(content).finish()).subarray(0, CHECKSUM_BYTES);
 }
 
 function hashOf(node: NodeId): number {

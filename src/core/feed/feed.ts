@@ -19,6 +19,7 @@ import {
 } from "../coordinator/coordinator.js";
 import type { Cancel, NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
+import { isDropped, publicNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
 import { HOLD_MS_MAX, type JournalPage, type KeyFilter } from "../rpc/feed-messages.js";
 import type { ChangesOutcome, ChangesRefusal, ChangesRequest, FeedChange } from "./feed-api.js";
@@ -142,7 +143,9 @@ class Reader {
     const { bucket, after } = this.request;
     this.cursor = after === undefined ? undefined : cursorIn(bucket, after);
     if (after === undefined || this.cursor !== undefined) return this.beginRound();
-    this.finish(refused("bad-cursor", `this is no cursor of the bucket ${bucket}: pass one on as it was returned`));
+    this.finish(
+      refused("bad-cursor", `this is no cursor of the bucket ${publicNameOf(bucket)}: pass one on as it was returned`),
+    );
   }
 
   waitNoLonger(): void {
@@ -168,11 +171,14 @@ class Reader {
     const { cursor, filter, request } = this;
     const { bucket, deadlineMs } = request;
     const feed = ring.features.get(bucket)?.feed?.number;
+    if (isDropped(many.ring.topology, bucket)) return this.expire("the bucket has been dropped");
     if (feed === undefined) {
-      const detail = `the bucket ${bucket} has no feed: \`murmur bucket set ${bucket} --feed on\` switches it on`;
+      const name = publicNameOf(bucket);
+      const detail = `the bucket ${name} has no feed: \`murmur bucket set ${name} --feed on\` switches it on`;
       return this.finish(refused("no-feed", detail));
     }
-    if (cursor !== undefined && cursor.feed !== feed) return this.expire("the feed has been switched off since");
+    if (cursor !== undefined && cursor.feed !== feed)
+      return this.expire("the feed has been switched off since, or its bucket dropped");
     // The mark is taken from this node's clock.
     const refusal = refusalOf(many, { bucket, level: "QUORUM" }, many.stampRefusal());
     if (refusal !== undefined) return this.fail(refusal);

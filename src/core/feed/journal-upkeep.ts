@@ -16,6 +16,7 @@ import type { EntryAges } from "../replica/entry-age.js";
 import type { FeedHorizon } from "../replica/horizon.js";
 import { bucketOfRow } from "../replica/rows.js";
 import { isAtRest } from "../replica/tombstones.js";
+import { publicNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
 import { ALL_JOURNALS, behindJournal, entryIn, feedOfKey, type Journal, type JournalEntry } from "./journal.js";
 import type { Journals } from "./journals.js";
@@ -153,7 +154,7 @@ export class JournalUpkeep implements Job {
       const [first] = journal.rowsAfter(after, 1).map(entryUnlessDamaged);
       this.measured.add(journal.bucket);
       const bytes = Math.max(0, end.offset - (first?.offset ?? end.offset));
-      world.meter.gauge("murmur_feed_journal_bytes", bytes, { bucket: journal.bucket });
+      world.meter.gauge("murmur_feed_journal_bytes", bytes, { bucket: publicNameOf(journal.bucket) });
       if (isKept(first)) return [];
       const rows = journal.rowsAfter(after, rowsMax);
       const kept = rows.findIndex((row) => isKept(entryUnlessDamaged(row)));
@@ -183,7 +184,7 @@ export class JournalUpkeep implements Job {
     for (const bucket of this.measured) {
       if (this.parts.journals.concerns(bucket)) continue;
       this.measured.delete(bucket);
-      this.parts.world.meter.gauge("murmur_feed_journal_bytes", 0, { bucket });
+      this.parts.world.meter.gauge("murmur_feed_journal_bytes", 0, { bucket: publicNameOf(bucket) });
     }
   }
 }

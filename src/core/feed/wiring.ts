@@ -4,6 +4,7 @@
 
 import type { DynamoCore } from "../dynamo-core.js";
 import type { NodeId } from "../ports.js";
+import { publicNameOf } from "../ring/generations.js";
 import { Feeds } from "./feed.js";
 import { JournalAnswers } from "./journal-answers.js";
 import { JournalUpkeep } from "./journal-upkeep.js";
@@ -29,7 +30,7 @@ export function openFeeds(core: DynamoCore): FeedParts {
     log: world.log,
     requiredAbilities,
     latticeOf,
-    hasClientStamps: (bucket) => (config.buckets.get(bucket) ?? config.defaults).clientStamps,
+    hasClientStamps: (bucket) => (config.buckets.get(publicNameOf(bucket)) ?? config.defaults).clientStamps,
     onEntry: (feed, key) => answers.onEntry(feed, key),
   });
   const answers: JournalAnswers = new JournalAnswers({ ...shared, journals, hybridClock });

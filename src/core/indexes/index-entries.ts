@@ -21,6 +21,7 @@ import { agreementKeyOf } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../replica/derived.js";
 import { bucketOfRow, encodeRecord, isRow, isSoundRecord, SPACE, stateOfRecord } from "../replica/rows.js";
+import { publicNameOf } from "../ring/generations.js";
 import { jsonOfContent, termLength, termOf } from "./terms.js";
 import { type NoTuple, tuplesOf } from "./tuples.js";
 
@@ -152,7 +153,11 @@ export class IndexEntries implements Deriver {
   }
 
   private onNoTerm({ bucket, name }: KeptIndex, reason: NoTuple): void {
-    this.parts.world.meter.count("murmur_unindexed_values_total", { bucket, index: name, reason });
+    this.parts.world.meter.count("murmur_unindexed_values_total", {
+      bucket: publicNameOf(bucket),
+      index: name,
+      reason,
+    });
   }
 }
 

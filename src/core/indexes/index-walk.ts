@@ -27,6 +27,7 @@ import type { Read, Write } from "../ports.js";
 import type { SyncParts } from "../repair/blocks.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { keyOfRow, ownRecord, readOwnRecord, sortOfRow } from "../replica/rows.js";
+import { publicNameOf } from "../ring/generations.js";
 import { bool, bytesOrNone, longText, struct, type TypeOf, u53, u64 } from "../rpc/fields.js";
 import { type KeptIndex, keyAt } from "./index-entries.js";
 import { IndexSlice, type SliceParts, shareBefore, startOf, type ValueCounts } from "./index-slice.js";
@@ -119,7 +120,7 @@ export class IndexWalk implements Job {
     const stored = this.storedProgress();
     this.progress = stored ?? UNBUILT;
     this.isDue = stored?.isDue ?? false;
-    this.subject = `${index.bucket}/${index.name}`;
+    this.subject = `${publicNameOf(index.bucket)}/${index.name}`;
     this.job = parts.jobs.add(this);
   }
 

@@ -23,6 +23,8 @@ export const JOB_NAMES = [
   "tombstone-collection",
   "expiry-sweep",
   "purge",
+  "bucket-close",
+  "bucket-purge",
   "journal-trim",
   "agreement-upkeep",
   "index-walk",

@@ -20,6 +20,7 @@ const WATCHED = [
   "agreed-expiry",
   "bucket-overrides",
   "clear",
+  "drop",
   "folded-sums",
   "id-pages",
   "strip",

@@ -8,7 +8,9 @@
  */
 import type { Ability, Log, NodeId } from "../ports.js";
 import {
+  bucketsOfOtherKind,
   type Departure,
+  declaredIn,
   differencesOf,
   hasExactKeys,
   isBarred,
@@ -39,6 +41,8 @@ export class PeerSettings {
   private readonly logged = new Map<NodeId, ReadonlySet<string>>();
   /** The nodes that do not know a bucket, by bucket; mostly empty. */
   private lacking: ReadonlyMap<string, readonly NodeId[]> = new Map();
+  /** The peers whose files give a bucket another type, by bucket; mostly empty. */
+  private readonly ofOtherKind = new Map<string, readonly NodeId[]>();
   /** The peers whose cluster files differ from that of this node in whether Redis' keys are exact; mostly empty. */
   withOtherRedisKeys: readonly NodeId[] = [];
 
@@ -97,6 +101,11 @@ export class PeerSettings {
     if (settings === undefined) this.settingsOf.delete(peer);
     else this.settingsOf.set(peer, settings);
     this.lacking = this.findLacking();
+    this.ofOtherKind.clear();
+    for (const [node, theirs] of this.settingsOf) {
+      for (const name of bucketsOfOtherKind(this.own, theirs))
+        this.ofOtherKind.set(name, [...(this.ofOtherKind.get(name) ?? []), node]);
+    }
     this.withOtherRedisKeys = [...this.settingsOf].flatMap(([node, theirs]) =>
       hasExactKeys(theirs) === hasExactKeys(this.own) ? [] : node,
     );
@@ -129,6 +138,17 @@ export class PeerSettings {
     if (nodes === undefined || nodes.length === 0) return undefined;
     const [verb, them] = nodes.length === 1 ? ["does", "it"] : ["do", "them"];
     return `${nodes.join(", ")} ${verb} not know the bucket ${bucket} yet: give ${them} the same cluster.yaml and restart ${them}`;
+  }
+
+  /** The same for a bucket that was dropped, whose line may change in one cluster file after the other. */
+  refusalAfterDrop(bucket: string, isAlive: (node: NodeId) => boolean): string | undefined {
+    const nodes = this.ofOtherKind.get(bucket)?.filter(isAlive);
+    if (nodes === undefined || nodes.length === 0) return undefined;
+    return `the bucket ${bucket} has another type at ${nodes.join(", ")} than at ${this.self}: restart all nodes with the same cluster.yaml`;
+  }
+
+  isAgreedAtPeer(bucket: string): boolean {
+    return [...this.settingsOf.values()].some((theirs) => declaredIn(theirs, bucket).has("writes"));
   }
 
   /** Where the settings of peers differ from those of this node. */

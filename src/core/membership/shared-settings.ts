@@ -58,6 +58,8 @@ export interface SharedSettings {
   readonly node: Fields;
   readonly defaults: Fields;
   readonly buckets: ReadonlyMap<string, Fields>;
+  /** The other buckets of the file, which were made by a command or dropped. Their types never part two nodes. */
+  readonly redeclared?: ReadonlyMap<string, Fields> | undefined;
 }
 
 export interface SettingDifference {
@@ -96,8 +98,10 @@ export function hasExactKeys({ node }: SharedSettings): boolean {
   return node.get(REDIS_KEYS) === "exact";
 }
 
-export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): SharedSettings {
+/** `file` is the cluster file, if it has more buckets than those that `config` announces. */
+export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress, file = config): SharedSettings {
   const { durability, limits, defaults, buckets } = config;
+  const redeclared = [...file.buckets].filter(([name]) => !buckets.has(name));
   const shared = SHARED_LIMITS.map((name) => [`limits.${name}`, String(limits[name])] as const);
   // A port of 0 is chosen by the system, and no peer could use it.
   const isReached = self !== undefined && self.http > 0 && self.peer > 0;
@@ -111,6 +115,7 @@ export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress): Sha
     ]),
     defaults: fieldsOf(defaults),
     buckets: new Map([...buckets].map(([name, bucket]) => [name, fieldsOf(bucket)])),
+    ...(redeclared.length > 0 && { redeclared: new Map(redeclared.map(([name, bucket]) => [name, fieldsOf(bucket)])) }),
   };
 }
 
@@ -158,29 +163,34 @@ export function fieldsOf(bucket: BucketConfig): Fields {
   return new Map(Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, value]])));
 }
 
-export function settingsText({ address, standing, commonAbilities, node, defaults, buckets }: SharedSettings): string {
-  const named = [...buckets].map(([name, fields]) => [name, Object.fromEntries(fields)]);
+export function settingsText(settings: SharedSettings): string {
+  const { address, standing, commonAbilities, node, defaults, buckets, redeclared } = settings;
+  const named = (all: SharedSettings["buckets"]) =>
+    Object.fromEntries([...all].map(([name, fields]) => [name, Object.fromEntries(fields)]));
   return JSON.stringify({
     address,
     standing,
     commonAbilities,
     node: Object.fromEntries(node),
     defaults: Object.fromEntries(defaults),
-    buckets: Object.fromEntries(named),
+    buckets: named(buckets),
+    redeclared: redeclared && named(redeclared),
   });
 }
 
 /** Parses a peer's settings. Later releases may add names. */
 export function parseSettings(text: string): SharedSettings {
-  const { address, standing, commonAbilities, node, defaults, buckets } = parseObject(text);
-  const named = Object.entries(objectIn(buckets)).map(([name, fields]) => [safe(name), fieldsIn(fields)] as const);
+  const { address, standing, commonAbilities, node, defaults, buckets, redeclared } = parseObject(text);
+  const named = (all: unknown) =>
+    new Map(Object.entries(objectIn(all)).map(([name, fields]) => [safe(name), fieldsIn(fields)]));
   return {
     address: address === undefined ? undefined : addressIn(objectIn(address)),
     ...(standing === undefined ? {} : { standing: standingIn(objectIn(standing)) }),
     ...(Array.isArray(commonAbilities) ? { commonAbilities: commonAbilities.map(safe) } : {}),
     node: fieldsIn(node),
     defaults: fieldsIn(defaults),
-    buckets: new Map(named),
+    buckets: named(buckets),
+    ...(redeclared === undefined ? {} : { redeclared: named(redeclared) }),
   };
 }
 
@@ -263,7 +273,8 @@ export function differencesOf(ours: SharedSettings, theirs: SharedSettings): Set
     return here === there ? [] : { field, ours: here, theirs: there };
   });
   const defaults = fieldDifferences("defaults", ours.defaults, theirs.defaults);
-  const names = [...new Set([...ours.buckets.keys(), ...theirs.buckets.keys()])].sort();
+  const inBoth = [...(ours.redeclared?.keys() ?? [])].filter((name) => theirs.redeclared?.has(name));
+  const names = [...new Set([...ours.buckets.keys(), ...theirs.buckets.keys(), ...inBoth])].sort();
   return [...node, ...defaults, ...names.flatMap((name) => bucketDifferences(name, ours, theirs, defaults))];
 }
 
@@ -274,9 +285,9 @@ function bucketDifferences(
   defaults: readonly SettingDifference[],
 ): SettingDifference[] {
   const field = `buckets.${name}`;
-  const isUnknownHere = isUnknownTo(ours, name, theirs);
-  const isUnknownThere = isUnknownTo(theirs, name, ours);
-  const [here, there] = [ours, theirs].map((each) => each.buckets.get(name) ?? each.defaults) as [Fields, Fields];
+  const isUnknownHere = !ours.redeclared?.has(name) && isUnknownTo(ours, name, theirs);
+  const isUnknownThere = !theirs.redeclared?.has(name) && isUnknownTo(theirs, name, ours);
+  const [here, there] = [ours, theirs].map((each) => declaredIn(each, name)) as [Fields, Fields];
   if (isUnknownHere) return [{ field, ours: UNKNOWN, theirs: there.get("type") ?? NONE }];
   if (isUnknownThere) return [{ field, ours: here.get("type") ?? NONE, theirs: UNKNOWN }];
   // A bucket inherits the settings that it leaves out. A changed default is reported once, not for each bucket.
@@ -300,6 +311,20 @@ export function isUnknownTo(settings: SharedSettings, name: string, others: Shar
     return true;
   if (settings.buckets.has(name)) return false;
   return fieldDifferences(name, settings.defaults, named, ROW_FIELDS).length > 0;
+}
+
+/** What a node's cluster file says about a bucket. */
+export function declaredIn({ buckets, redeclared, defaults }: SharedSettings, name: string): Fields {
+  return buckets.get(name) ?? redeclared?.get(name) ?? defaults;
+}
+
+/** The buckets whose rows two cluster files would encode differently. */
+export function bucketsOfOtherKind(ours: SharedSettings, theirs: SharedSettings): string[] {
+  const names = [ours, theirs].flatMap(({ buckets, redeclared }) => [...buckets.keys(), ...(redeclared?.keys() ?? [])]);
+  return [...new Set(names)].filter(
+    (name) =>
+      fieldDifferences(name, declaredIn(ours, name), declaredIn(theirs, name), ["type", "cells", "writes"]).length > 0,
+  );
 }
 
 function fieldDifferences(

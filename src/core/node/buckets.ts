@@ -1,18 +1,24 @@
 /**
- * What the parts of a node ask about buckets: their type, and whether they can be used now.
+ * What the parts of a node ask about buckets: their type, and whether they can be used now. They ask by stored
+ * names: see core/ring/generations.ts.
  */
 
 import { assert } from "../../util/assert.js";
-import { type ClusterConfig, latticeNameOf } from "../config/cluster.js";
+import { type BucketConfig, type ClusterConfig, latticeNameOf, REDIS_BUCKET } from "../config/cluster.js";
 import { type AnyLattice, CLEARABLE_CELLS, latticeNamed } from "../crdt/registry.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { RedisPeers } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
+import { awaitsFence, type Drops, isDropped, isForgotten, publicNameOf, storedNameOf } from "../ring/generations.js";
+import type { Ring } from "../ring/ring.js";
+import { justDroppedText } from "./stored-names.js";
 
 export interface Buckets {
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** Returns why a bucket cannot be used now, or undefined if it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
+  /** The same for clients' requests, which a closed generation refuses too. */
+  readonly requestRefusal: (bucket: string) => string | undefined;
   /** Whether any bucket has `writes: agreed`. */
   readonly hasAgreedBuckets: () => boolean;
   readonly hasClientStamps: (bucket: string) => boolean;
@@ -23,27 +29,83 @@ export interface Buckets {
 interface BucketsParts {
   /** The buckets in it change with the cluster log: see live-config.ts. */
   readonly config: ClusterConfig;
+  readonly ring: Ring;
+  /** Whether the cluster log decides the type of a bucket with this public name, and not the files. */
+  readonly isMade: (bucket: string) => boolean;
   readonly peerSettings: PeerSettings | undefined;
   readonly redisPeers: Pick<RedisPeers, "refusal">;
   readonly isAlive: (node: NodeId) => boolean;
 }
 
-export function bucketsOf({ config, peerSettings, redisPeers, isAlive }: BucketsParts): Buckets {
-  const latticeOf = latticesOf(config);
+type SettingsOf = (bucket: string) => BucketConfig;
+
+/** The settings of so many dropped generations are kept, for the requests that were running at their drop. */
+const FORMER_MAX = 1000;
+
+export function bucketsOf({ config, ring, isMade, peerSettings, redisPeers, isAlive }: BucketsParts): Buckets {
+  const settingsOf = settingsByStoredName(config, ring);
+  const latticeOf = latticesOf(config, settingsOf);
+  const filesRefusal = (bucket: string) => {
+    const name = ring.topology.drops === undefined ? bucket : publicNameOf(bucket);
+    if (name === bucket) return peerSettings?.refusalOf(bucket, isAlive);
+    return isMade(name) ? undefined : peerSettings?.refusalAfterDrop(name, isAlive);
+  };
+  const presentRefusal = (bucket: string) =>
+    filesRefusal(bucket) ?? (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined);
   return {
     latticeOf,
-    bucketRefusal: (bucket) =>
-      peerSettings?.refusalOf(bucket, isAlive) ??
-      (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined),
-    hasAgreedBuckets: () => [config.defaults, ...config.buckets.values()].some(({ isAgreed }) => isAgreed),
-    hasClientStamps: (bucket) => (config.buckets.get(bucket) ?? config.defaults).clientStamps,
-    coalesceMsOf: (bucket) => (config.buckets.get(bucket) ?? config.defaults).coalesceMs,
+    bucketRefusal: (bucket) => {
+      if (!isDropped(ring.topology, bucket)) return presentRefusal(bucket);
+      return isForgotten(ring.topology, bucket) ? justDroppedText(bucket) : undefined;
+    },
+    requestRefusal: (bucket) => {
+      const { drops } = ring.topology;
+      if (drops === undefined) return presentRefusal(bucket);
+      const name = publicNameOf(bucket);
+      if (isDropped(ring.topology, bucket) || isVacant(config, drops, name)) return justDroppedText(bucket);
+      if (!awaitsFence(drops, name) || !settingsOf(bucket).isAgreed) return presentRefusal(bucket);
+      return `${justDroppedText(bucket)}, and begins anew when a majority of its replicas has heard of that`;
+    },
+    hasAgreedBuckets: () =>
+      [config.defaults, ...config.buckets.values()].some(({ isAgreed }) => isAgreed) ||
+      (ring.topology.drops?.closed.size ?? 0) > 0,
+    hasClientStamps: (bucket) => settingsOf(bucket).clientStamps,
+    coalesceMsOf: (bucket) => settingsOf(bucket).coalesceMs,
   };
 }
 
-export function latticesOf(config: ClusterConfig): (bucket: string) => AnyLattice {
+/** Whether a public name was dropped, and nothing has brought it back. Redis' clients could not create their buckets. */
+export function isVacant({ buckets, redis }: ClusterConfig, drops: Drops | undefined, name: string): boolean {
+  if (drops === undefined || !drops.generations.has(name) || buckets.has(name)) return false;
+  return name !== REDIS_BUCKET && redis?.rules.some(({ bucket }) => bucket === name) !== true;
+}
+
+function settingsByStoredName(config: ClusterConfig, ring: Ring): SettingsOf {
+  const former = new Map<string, BucketConfig>();
+  // Closed generations are agreed. Any lattice does for a forgotten one, whose rows no new request reads.
+  const asAgreed: BucketConfig = { ...config.defaults, type: "register", cells: undefined, isAgreed: true };
+  let before = new Map(config.buckets);
+  ring.onTopology((previous) => {
+    for (const [name, { step }] of ring.topology.drops?.generations ?? []) {
+      if (step > previous.step) former.set(storedNameOf(previous.drops, name), before.get(name) ?? config.defaults);
+    }
+    for (const stored of former.keys()) if (former.size > FORMER_MAX) former.delete(stored);
+    before = new Map(config.buckets);
+  });
   return (bucket) => {
-    const settings = config.buckets.get(bucket) ?? config.defaults;
+    const { topology } = ring;
+    if (topology.drops === undefined) return config.buckets.get(bucket) ?? config.defaults;
+    if (!isDropped(topology, bucket)) return config.buckets.get(publicNameOf(bucket)) ?? config.defaults;
+    return topology.drops.closed.has(bucket) ? asAgreed : (former.get(bucket) ?? asAgreed);
+  };
+}
+
+export function latticesOf(
+  config: ClusterConfig,
+  settingsOf: SettingsOf = (bucket) => config.buckets.get(bucket) ?? config.defaults,
+): (bucket: string) => AnyLattice {
+  return (bucket) => {
+    const settings = settingsOf(bucket);
     if (settings.cells === "register" && !settings.isAgreed) return CLEARABLE_CELLS;
     const lattice = latticeNamed(latticeNameOf(settings));
     assert(lattice !== undefined, "the cluster file was checked for unknown types");

@@ -51,6 +51,8 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     afterTrees(agreement.expirySweep),
     afterTrees(background.purge),
     afterTrees(local.directory),
+    afterTrees(background.bucketPurge),
+    afterTrees(agreement.closedBuckets),
     afterTrees(agreement.join),
     afterTrees(agreement.upkeep),
     afterTrees(background.moves),

@@ -21,6 +21,7 @@ import {
 import type { Level } from "../config/limits.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { NodeId, PeerAddress } from "../ports.js";
+import { storedNameOf } from "../ring/generations.js";
 import type { Layout } from "../ring/layout.js";
 import { totalOf } from "../ring/missing-copies.js";
 import { type Ring, replicationText } from "../ring/ring.js";
@@ -54,7 +55,10 @@ export class LiveConfig {
     this.config = Object.defineProperties({ ...file, buckets: this.buckets }, { nodes, defaults });
   }
 
-  /** Obeys a state. Returns its topology, with the placements of all buckets that this node knows. */
+  /**
+   * Obeys a state. Returns its topology, with the features by stored names, and with the placements of all buckets that
+   * this node knows under both of their names.
+   */
   follow(state: ClusterState): Topology {
     const { topology } = state;
     this.state = state;
@@ -70,7 +74,12 @@ export class LiveConfig {
       this.buckets.set(name, withOverrides(this.buckets.get(name) ?? defaults, overrides));
       if (!placements.has(name)) placements.set(name, placements.get("") as number);
     }
-    return { ...topology, bucketPlacements: placements };
+    const { drops, features } = topology;
+    if (drops === undefined) return { ...topology, bucketPlacements: placements };
+    const byStoredName = <Value>(all: ReadonlyMap<string, Value>) =>
+      [...all].map(([name, value]) => [storedNameOf(drops, name), value] as const);
+    const bucketPlacements = new Map([...placements, ...byStoredName(placements)]);
+    return { ...topology, bucketPlacements, ...(features && { features: new Map(byStoredName(features)) }) };
   }
 
   /** The members, and then the nodes that run and wait to be added. */
@@ -120,11 +129,12 @@ export function asAtFirst(file: ClusterConfig, first: Layout, state: ClusterStat
 
 /**
  * The buckets of `asAtFirst` as handshakes announce them. Those that operators have made are left out, since the
- * cluster log tells all nodes about them.
+ * cluster log tells all nodes about them. So are those that were dropped, whose type may change.
  */
 export function asAnnounced(file: ClusterConfig, first: Layout, state: ClusterState | undefined): ClusterConfig {
   const config = asAtFirst(file, first, state);
-  return { ...config, buckets: new Map([...config.buckets].filter(([name]) => !isMade(state?.buckets.get(name)))) };
+  const isFixed = (name: string) => !isMade(state?.buckets.get(name)) && !state?.topology.drops?.generations.has(name);
+  return { ...config, buckets: new Map([...config.buckets].filter(([name]) => isFixed(name))) };
 }
 
 /** The other members when a node starts. Without a cluster log the nodes of the cluster file count too. */
@@ -191,7 +201,7 @@ export function contradictions(file: ClusterConfig, first: Layout, state: Cluste
   });
 }
 
-function isMade(bucket: LoggedBucket | undefined): bucket is LoggedBucket {
+export function isMade(bucket: LoggedBucket | undefined): bucket is LoggedBucket {
   return bucket !== undefined && bucket.isFromFile !== true;
 }
 

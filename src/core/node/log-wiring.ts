@@ -37,10 +37,11 @@ export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNod
     }
     if (step !== ring.step) world.log.info(`the layout is in the phase ${phase}`, { step });
     // A node of an earlier release would ignore the features, and write without their entries.
-    const { features, hasHadOverrides } = state.topology;
+    const { features, hasHadOverrides, drops } = state.topology;
     const required = [
       ...(features === undefined ? [] : parts.requiredAbilities.writesFor("feed")),
       ...(hasHadOverrides ? parts.requiredAbilities.writesFor("bucket-overrides") : []),
+      ...(drops === undefined ? [] : parts.requiredAbilities.writesFor("drop")),
       ...indexKindsIn(features).flatMap(({ ability }) => parts.requiredAbilities.writesFor(ability)),
     ];
     if (required.length > 0) world.storage.commit(required, () => {});

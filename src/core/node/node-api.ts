@@ -10,6 +10,7 @@ import type {
   TransactOutcome,
   TransactRequest,
 } from "../agreement/transactions/transaction-api.js";
+import type { DropCommand } from "../cluster-log/drop.js";
 import type { Features } from "../config/bucket-features.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
 import type { ClearRequest } from "../coordinator/clear.js";
@@ -86,6 +87,10 @@ export interface NodeApi {
    * knows the bucket.
    */
   unknownBucket(bucket: string): string | undefined;
+  /** Whether a bucket was dropped, and neither a command nor the cluster file has brought it back. */
+  isDropped(bucket: string): boolean;
+  /** The command that drops a bucket as it is now. */
+  dropCommand(bucket: string): DropCommand;
   /** The feeds and indexes that are in effect. */
   features(): Features;
   /** Why a feed or an index that this node's cluster file declares is not in effect, as the end of a sentence. */

@@ -14,6 +14,7 @@ import type {
 import { writeInTurn } from "../agreement/turns/write-in-turn.js";
 import { withDeclaredFeatures } from "../cluster-log/alter.js";
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
+import type { DropCommand } from "../cluster-log/drop.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";
 import { nodesOf } from "../cluster-log/next-command.js";
 import { readStateRecord } from "../cluster-log/records.js";
@@ -46,11 +47,13 @@ import type { LossSummary } from "../replica/lost-data.js";
 import { treeFault } from "../replica/merkle/check.js";
 import { partitionBytes } from "../replica/partition-bytes.js";
 import { rebuildingText } from "../replica/readiness.js";
+import { isDropped, publicNameOf, storedNameOf } from "../ring/generations.js";
 import { Ring } from "../ring/ring.js";
 import { firstTopology, type Progress, type Topology } from "../ring/topology.js";
 import type { ReplicaWait } from "../rpc/late-calls.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
+import { isVacant } from "./buckets.js";
 import { ClusterHold } from "./cluster-hold.js";
 import { answerDataRequest } from "./data-requests.js";
 import { drain, RunningRequests } from "./drain.js";
@@ -62,6 +65,7 @@ import type { MemberListener, NodeApi, SharedTokens } from "./node-api.js";
 import { PeerSurvey } from "./peer-survey.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
 import { callFilterOf, type RequestScope } from "./request-scope.js";
+import { unlessDropped, withPublicName, withStoredNames } from "./stored-names.js";
 import { type Usage, usageOf } from "./usage.js";
 import { type NodeOptions, type NodeParts, openParts } from "./wiring.js";
 
@@ -188,7 +192,8 @@ export class Node implements NodeApi {
 
   /** How far this replica has come in the present topology. */
   progress(): Progress {
-    return this.parts.background.moves.progress();
+    const { finished } = this.parts.agreement.closedBuckets;
+    return { ...this.parts.background.moves.progress(), ...(finished.length > 0 && { finished }) };
   }
 
   /** The estimated bytes that this node stores, by placement and partition. */
@@ -254,10 +259,11 @@ export class Node implements NodeApi {
 
   /** How far this node has come with each index. */
   indexStatus(): readonly IndexStatus[] {
-    return this.parts.indexes.upkeep.status();
+    return this.parts.indexes.upkeep.status().map(withPublicName);
   }
 
-  changes(request: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void {
+  changes(asked: ChangesRequest, done: (outcome: ChangesOutcome) => void): () => void {
+    const request = this.stored(asked);
     let isWaitOver = false;
     let endWait: (() => void) | undefined;
     // The request is not among the running ones, for which a peer that stops would wait: it may take many seconds.
@@ -323,7 +329,7 @@ export class Node implements NodeApi {
 
   /** Checks all stored rows and syncs with all peers now. Returns false if a repair is running already. */
   repair(order: RepairOrder): boolean {
-    return this.turn.run(() => this.parts.background.repair.begin(order));
+    return this.turn.run(() => this.parts.background.repair.begin(this.stored(order)));
   }
 
   jobs(): readonly JobStatus[] {
@@ -331,7 +337,7 @@ export class Node implements NodeApi {
   }
 
   repairStatus(): RepairStatus {
-    return this.parts.background.repair.status();
+    return withPublicName(this.parts.background.repair.status());
   }
 
   /** Goes on answering until no request at another node counts on this one, for `timeoutMs` at most. `stop` must follow. */
@@ -409,7 +415,8 @@ export class Node implements NodeApi {
 
   /** The buckets that have or had rows on this node; undefined if there are too many to record. */
   storedBuckets(): readonly string[] | undefined {
-    return this.parts.local.replica.storedBuckets;
+    const { names } = this.parts.local.replica.buckets;
+    return names?.flatMap((stored) => (isDropped(this.ring.topology, stored) ? [] : publicNameOf(stored)));
   }
 
   /** The sizes of queues and caches, with their limits. */
@@ -434,11 +441,30 @@ export class Node implements NodeApi {
   /** Why a bucket of unknown type cannot be used: only the cluster files of peers have it. Otherwise undefined. */
   unknownBucket(bucket: string): string | undefined {
     const { peerSettings } = this.options;
-    return peerSettings?.lacks(bucket) === true ? this.parts.coordinators.single.bucketRefusal(bucket) : undefined;
+    if (peerSettings?.lacks(bucket) !== true) return undefined;
+    return this.parts.coordinators.single.bucketRefusal(storedNameOf(this.ring.topology.drops, bucket));
+  }
+
+  isDropped(bucket: string): boolean {
+    return isVacant(this.config, this.ring.topology.drops, bucket);
+  }
+
+  dropCommand(name: string): DropCommand {
+    const { config, file, ring, options } = this;
+    const { isAgreed } = config.buckets.get(name) ?? config.defaults;
+    return {
+      kind: "drop-bucket",
+      name,
+      // The other nodes may have made transactions while this one was down with another cluster file.
+      isAgreed: isAgreed === true || options.peerSettings?.isAgreedAtPeer(name) === true,
+      placement:
+        (isAgreed ? undefined : this.clusterLog?.state?.buckets.get(name)?.placement) ?? ring.placementOf(name),
+      isDeclared: file.buckets.has(name),
+    };
   }
 
   features(): Features {
-    return this.ring.features;
+    return this.clusterLog?.state?.topology.features ?? this.ring.features;
   }
 
   whyNotInEffect(): string {
@@ -476,7 +502,7 @@ export class Node implements NodeApi {
 
   /** The last lost updates of registers that this node has noticed, the newest first. */
   lostUpdates(bucket: string | undefined, itemsMax: number): LostUpdate[] {
-    return this.parts.coordinators.lostUpdates.last(bucket, itemsMax);
+    return this.parts.coordinators.lostUpdates.last(this.stored({ bucket }).bucket, itemsMax).map(withPublicName);
   }
 
   /**
@@ -489,14 +515,22 @@ export class Node implements NodeApi {
       : this.parts.network.peers.readyPartitionsOf(node);
   }
 
+  private stored<Asked extends object>(request: Asked): Asked {
+    return withStoredNames(this.ring.topology.drops, request);
+  }
+
   /** Runs a client's request. `done` comes after the turn that has the outcome. */
   private serve<Asked extends Timed, Outcome>(
-    request: Asked,
+    asked: Asked,
     begin: (request: Asked, answer: (outcome: Outcome) => void) => void,
     done: (outcome: Outcome) => void,
   ): void {
+    const { drops } = this.ring.topology;
+    const request = withStoredNames(drops, asked);
     const number = this.requests.begin();
-    const answer = (outcome: Outcome) => {
+    const answer = (result: Outcome) => {
+      const { topology } = this.ring;
+      const outcome = topology.drops === drops ? result : unlessDropped(topology, request, result);
       this.requests.end(number);
       this.turn.answer(() => done(outcome));
     };

@@ -36,10 +36,11 @@ import type { IncarnationStore } from "../membership/peer-incarnations.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import { type MemberChange, Peers } from "../membership/peers.js";
 import { type CommonAbilities, RedisPeers } from "../membership/redis-peers.js";
-import type { Ability, NodeId, Storage, World } from "../ports.js";
+import type { Ability, NodeId, Row, Storage, World } from "../ports.js";
 import { PubSub } from "../pubsub/pubsub.js";
 import { Moves } from "../rebalance/moves.js";
 import { AntiEntropy } from "../repair/anti-entropy.js";
+import { BucketPurge } from "../repair/bucket-purge.js";
 import { openCollection } from "../repair/collection/wiring.js";
 import { DiskNewsExchange } from "../repair/disk-news.js";
 import { Flushes, HintDelivery } from "../repair/hint-delivery.js";
@@ -77,7 +78,8 @@ import { EventLoopLag, LoadShedder } from "../rpc/load-shedding.js";
 import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
 import { type Buckets, bucketsOf } from "./buckets.js";
-import { othersAtStart } from "./live-config.js";
+import { onPeerUp, onStep, onTopology } from "./cluster-events.js";
+import { isMade, othersAtStart } from "./live-config.js";
 import type { PeerQuestion } from "./node-api.js";
 import { replicaViewOf } from "./replica-view.js";
 
@@ -171,7 +173,14 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
   const requiredAbilities = new RequiredAbilities(world.storage, (ability) =>
     peerSettings?.requiredAbilities.add(ability),
   );
-  const buckets = bucketsOf({ config, peerSettings, redisPeers, isAlive });
+  const buckets = bucketsOf({
+    config,
+    ring,
+    isMade: (name) => isMade(host.clusterState()?.buckets.get(name)),
+    peerSettings,
+    redisPeers,
+    isAlive,
+  });
   const { limits } = config;
   const node: NodeBase = {
     ...buckets,
@@ -208,38 +217,6 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
   });
   if (newCluster) incarnation.onNewClusterFlag();
   return all;
-}
-
-/** Tells the parts that a peer is up that was down, or had never answered. */
-function onPeerUp(
-  { background, coordinators, tokens, pubsub, redisPeers, memberAbilities }: NodeParts,
-  peer: NodeId,
-  nowMs: number,
-): void {
-  redisPeers.onUp();
-  memberAbilities.onUp();
-  background.antiEntropy.wake(peer);
-  tokens.exchange.compare(peer);
-  pubsub.remind(peer);
-  background.hintDelivery.onUp(peer);
-  coordinators.breaker.onUp(peer, nowMs);
-}
-
-/** Tells the parts that the ring has another topology. Its step may be the same, for example after a new bucket. */
-function onTopology({ incarnation, local, background, indexes, feeds }: NodeParts, previous: Topology): void {
-  local.merkle.addPlacements();
-  background.schedule.follow();
-  feeds.journals.follow();
-  feeds.upkeep.wake();
-  incarnation.readiness.follow(previous);
-  background.antiEntropy.onTopology();
-  indexes.upkeep.follow();
-}
-
-/** Tells the parts that the topology has gone on to a later step. */
-function onStep({ background, agreement }: NodeParts): void {
-  agreement.join.startOver();
-  background.moves.wake();
 }
 
 /** What a subsystem is created from. */
@@ -318,7 +295,7 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
   const ranges = new RangeReader(shared, (row) => replica.onDamaged(row));
   const acceptor = new Acceptor({ ...shared, replica, isAdmitted: () => acceptorStatus.isAdmitted, isConfirmed });
   const tombstones = new Tombstones(shared, acceptor, incarnation.horizon);
-  const hints = new HintStore(shared, hintListenerIn(node));
+  const hints = new HintStore({ ...shared, isForgotten: (row) => replica.isForgotten(row) }, hintListenerIn(node));
   return {
     merkle,
     entryAges,
@@ -463,7 +440,13 @@ function openRepair(opened: Opened) {
   const storeRebuild = new StoreRebuild(shared);
   node.turn.onDamagedCommit(() => storeRebuild.begin("a page cannot be written"));
   const rowRepair = new RowRepair(shared);
-  const scrub = new Scrub({ ...shared, onScrubbed: (rows) => opened.local.directory.upkeep.onScrubbed(rows) });
+  const { directory } = opened.local;
+  const bucketPurge = new BucketPurge({ ...shared, directory });
+  const onScrubbed = (rows: readonly Row[]) => {
+    directory.upkeep.onScrubbed(rows);
+    bucketPurge.onScrubbed(rows);
+  };
+  const scrub = new Scrub({ ...shared, onScrubbed });
   const checkIndexes: IndexParts["upkeep"]["run"] = (order, onEnd) => all().indexes.upkeep.run(order, onEnd);
   const repair = new Repair({ ...shared, antiEntropy, scrub, rowRepair, checkIndexes }, others);
   const collection = openCollection({
@@ -488,6 +471,7 @@ function openRepair(opened: Opened) {
     antiEntropy,
     ...collection,
     purge: new Purge(shared),
+    bucketPurge,
     storeRebuild,
     rowRepair,
     scrub,
@@ -505,7 +489,7 @@ function openRepair(opened: Opened) {
  * their messages take different times.
  */
 function openCoordinators({ node, incarnation, local, network }: Opened, hooks: AgreementHooks) {
-  const { turn, world, limits, ring, self, host, isAlive, latticeOf, bucketRefusal } = node;
+  const { turn, world, limits, ring, self, host, isAlive, latticeOf, requestRefusal: bucketRefusal } = node;
   const { clock, meter, random } = world;
   const { hybridClock, lostData } = incarnation;
   const { peers, rpc } = network;

@@ -435,6 +435,8 @@ export class SyncSession {
   }
 
   private onDiffering(row: Uint8Array, direction: "pull" | "push"): void {
+    // Each replica purges a dropped bucket at its own pace.
+    if (this.parts.replica.isForgotten(row)) return;
     const { bucket, isCheck } = this.order;
     if (bucket !== undefined && bucketOfRow(row) !== bucket) return this.markRowNotSynced(row);
     this.differing++;

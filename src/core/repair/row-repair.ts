@@ -120,7 +120,7 @@ export class RowRepair {
   onDamaged(row: Uint8Array): void {
     const mapKey = bytesToMapKey(row);
     const { limits, clock, hybridClock } = this.parts;
-    if (this.waiting.size >= limits.healRowsPendingMax) return;
+    if (this.waiting.size >= limits.healRowsPendingMax || this.parts.replica.isForgotten(row)) return;
     const failure = this.failed.get(mapKey);
     if (clock.nowMs() < (failure?.retryAtMs ?? 0)) return;
     if (!this.waiting.has(mapKey)) {

@@ -72,7 +72,7 @@ const NO_AGREEMENT: Agreement = { promised: NO_STAMP, state: undefined, accepted
 export interface AcceptorParts {
   readonly world: Pick<World, "storage" | "meter">;
   readonly latticeOf: (bucket: string) => AnyLattice;
-  readonly replica: Pick<Replica, "isOwnAndReady" | "countsForWrites" | "hasRoomFor" | "onDamaged">;
+  readonly replica: Pick<Replica, "isOwnAndReady" | "countsForWrites" | "hasRoomFor" | "onDamaged" | "isForgotten">;
   readonly hybridClock: Pick<HybridClock, "observe" | "nowMs" | "latestSaneUs">;
   readonly entryAges: Pick<EntryAges, "isClockOff" | "passedMs">;
   /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
@@ -90,7 +90,7 @@ type OnAnswer = (answer: AgreementAnswer) => void;
 
 export class Acceptor {
   private readonly floor: Floor;
-  /** The highest ballot that this process has promised, or has scanned in a record. */
+  /** The highest ballot or version that this process has taken, or has scanned in a record. */
   private promisedUs = 0;
 
   constructor(private readonly parts: AcceptorParts) {
@@ -102,14 +102,14 @@ export class Acceptor {
     return this.floor.timeUs;
   }
 
-  /** The highest ballot that this store has promised, or its floor. It is true once `noteStoredPromises` has seen all records. */
+  /** The highest ballot or version that this store has taken, or its floor. It is true once `noteStoredPromises` has seen all records. */
   get highestUs(): number {
     return Math.max(this.floorUs, this.promisedUs);
   }
 
   /** Notes the promises that earlier processes have stored under these keys. */
   noteStoredPromises(keys: readonly Uint8Array[]): void {
-    for (const key of keys) this.notePromise(this.readOrNothing(rowOfAgreementKey(key)).promised);
+    for (const key of keys) this.noteRecord(this.readOrNothing(rowOfAgreementKey(key)));
   }
 
   /** Answers for the first row, and for as many further ones as fit into the reply. For the others it promises nothing. */
@@ -196,6 +196,7 @@ export class Acceptor {
   }
 
   private fateOf(row: Uint8Array): "keep" | "delete" | "settle" {
+    if (this.parts.replica.isForgotten(row)) return "delete";
     try {
       const { promised, accepted } = this.read(row, "latest");
       if (promised.timeUs > this.floorUs) return "keep";
@@ -340,8 +341,17 @@ export class Acceptor {
   }
 
   private write(row: Uint8Array, agreement: Agreement): Write {
-    this.notePromise(agreement.promised);
-    return writeOf(row, agreement);
+    this.noteRecord(agreement);
+    // Another owner may hand over a record that it has not purged yet.
+    return this.parts.replica.isForgotten(row)
+      ? { key: agreementKeyOf(row), value: undefined }
+      : writeOf(row, agreement);
+  }
+
+  /** Under a ballot that was promised in advance, a version may be above all ballots. */
+  private noteRecord({ promised, accepted }: Agreement): void {
+    this.notePromise(promised);
+    if (accepted !== undefined) this.notePromise(later(accepted.version, accepted.slot?.attempt ?? NO_STAMP));
   }
 
   private notePromise({ timeUs }: Stamp): void {

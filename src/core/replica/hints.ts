@@ -38,6 +38,8 @@ export interface HintParts extends SearchParts {
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
+  /** Whether a row is of a dropped bucket, so that its hint counts as kept without being stored. */
+  readonly isForgotten?: (row: Uint8Array) => boolean;
   readonly hybridClock: Pick<HybridClock, "observe">;
   readonly entryAges: EntryAges;
   readonly requiredAbilities: Pick<RequiredAbilities, "writesFor">;
@@ -192,6 +194,7 @@ export class HintStore {
     if (target === owners.self || !isRow(row) || !ownsAt(owners, row, target)) return onDone("malformed");
     if (entryAges.refuses(createdAtUs)) return onDone("age");
     const bucket = bucketOfRow(row);
+    if (this.parts.isForgotten?.(row)) return onDone();
     if (bucketRefusal(bucket) !== undefined) return onDone("busy");
     const lattice = latticeOf(bucket);
     try {

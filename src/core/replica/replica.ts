@@ -17,6 +17,7 @@ import { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { compareStamps, type Stamp } from "../crdt/stamp.js";
 import { StorageDamage, type StorageError, type World } from "../ports.js";
+import { isForgotten } from "../ring/generations.js";
 import {
   type Cause,
   type Entry,
@@ -92,7 +93,7 @@ export interface ReplicaListener {
 
 export class Replica {
   private pendingBytes = 0;
-  private readonly buckets: StoredBuckets;
+  readonly buckets: StoredBuckets;
 
   constructor(
     private readonly parts: ReplicaParts,
@@ -106,11 +107,6 @@ export class Replica {
     return this.pendingBytes;
   }
 
-  /** The buckets that have or had rows on this node; undefined if there are too many to record. */
-  get storedBuckets(): readonly string[] | undefined {
-    return this.buckets.names;
-  }
-
   /**
    * The durable states of these rows, or of as many of the first ones as fit into one message. With `isHandOver`, rows
    * that this node no longer owns are read too.
@@ -119,7 +115,7 @@ export class Replica {
     const answers: RowAnswer[] = [];
     for (let bytes = 0; answers.length < rows.length && bytes < this.parts.limits.syncBatchBytesMax; ) {
       const row = rows[answers.length] as Uint8Array;
-      const answer = isHandOver || this.owns(row) ? this.readRow(row) : NOT_MINE;
+      const answer = (isHandOver || this.owns(row)) && !this.isForgotten(row) ? this.readRow(row) : NOT_MINE;
       bytes += answer.state?.length ?? 0;
       answers.push(answer);
     }
@@ -164,6 +160,12 @@ export class Replica {
     return this.owns(row) && readiness.countsForWrites(placementOfRow(row), partitionOfRow(row, owners.partitions));
   }
 
+  /** Whether a row is of a dropped bucket, and only waits for its purge. */
+  isForgotten(row: Uint8Array): boolean {
+    const { topology } = this.parts.owners;
+    return topology.drops !== undefined && isForgotten(topology, bucketOfRow(row));
+  }
+
   hasRoomFor(bytes: number): boolean {
     return this.pendingBytes + bytes <= this.parts.limits.pendingCommitBytesMax;
   }
@@ -193,7 +195,8 @@ export class Replica {
       if (error === undefined) this.listener.onSound(row);
       onCommitted(error);
     };
-    if (state === undefined) return this.parts.world.storage.commit([], onDone);
+    // An update may have waited for its stamp since before a drop.
+    if (state === undefined || this.isForgotten(row)) return this.parts.world.storage.commit([], onDone);
     const record = encodeRecord(row, state);
     if (!this.hasRoomOnDisk(row, before, record)) {
       this.parts.world.meter.count("murmur_disk_refusals_total");
@@ -227,6 +230,7 @@ export class Replica {
 
   /** Replaces a damaged row by a sound entry, or deletes it if no entry is given. */
   replaceDamaged(row: Uint8Array, entry: Entry | undefined, onDone: (outcome: RowRepairResult) => void): void {
+    if (this.isForgotten(row)) return onDone("healed");
     // A pending write has already replaced the damaged record, and may be newer than the other replicas' state.
     if (this.soundness(row, "latest") === "sound") {
       const entries = entry === undefined ? [] : [entry];
@@ -296,6 +300,8 @@ export class Replica {
   private mergeEntry(cause: Cause, entry: Entry, onResult: OnResult): void {
     const { world, entryAges, collectedRows } = this.parts;
     if (!this.owns(entry.row)) return onResult("refused");
+    // The sender may delete its copy. A client hears of the drop from its coordinator.
+    if (this.isForgotten(entry.row)) return onResult("ok");
     if (entryAges.refuses(entry.createdAtUs)) return onResult("stale");
     if (!this.hasRoomFor(entry.state.length)) return onResult(TRY_AGAIN_LATER);
     try {

@@ -16,7 +16,9 @@ export const FORMAT_WITH_REQUIREMENTS = 4;
 /** The first release that opens format 4 ignores notes that it does not know, so later abilities need another format. */
 const FORMAT_WITH_TRANSACTIONS = 5;
 /** Release 0.3.0 ignores unknown notes too, and cannot read an agreed state that names pages of ids. */
-export const FORMAT_WITH_ID_PAGES = 6;
+const FORMAT_WITH_ID_PAGES = 6;
+/** A release that knows no generations of buckets would serve dropped rows, and miss the present ones. */
+export const FORMAT_WITH_DROPS = 7;
 /** The kinds of indexes bar only peers. Release 0.3.0 does their store no lasting harm: see `definitionOf` in core/indexes. */
 const IN_FORMAT_4: readonly string[] = [
   "array-indexes",
@@ -27,7 +29,8 @@ const IN_FORMAT_4: readonly string[] = [
 ] satisfies Ability[];
 
 /** The lowest format that bars the releases which must not open a store with this ability. */
-export function formatFor(ability: string): 4 | 5 | 6 {
+export function formatFor(ability: string): 4 | 5 | 6 | 7 {
+  if (ability === "drop") return FORMAT_WITH_DROPS;
   if (ability === "id-pages" || ability === "bucket-overrides") return FORMAT_WITH_ID_PAGES;
   return IN_FORMAT_4.includes(ability) ? FORMAT_WITH_REQUIREMENTS : FORMAT_WITH_TRANSACTIONS;
 }

@@ -28,18 +28,28 @@ const RECORD_FORMAT = 1;
 const NOTED_MAX = 10_000;
 
 export class StoredBuckets {
-  private readonly noted: Set<string>;
+  private readonly noted: Map<string, number>;
 
   constructor(
     private readonly storage: Storage,
     private readonly latticeOf: (bucket: string) => AnyLattice,
   ) {
-    this.noted = new Set(storedBuckets(storage).map(({ bucket }) => bucket));
+    this.noted = new Map(storedBuckets(storage).map(({ bucket, placement }) => [bucket, placement]));
   }
 
   /** The names of the stored buckets, or undefined if there may be more than are noted. */
   get names(): readonly string[] | undefined {
-    return this.noted.size < NOTED_MAX ? [...this.noted] : undefined;
+    return this.noted.size < NOTED_MAX ? [...this.noted.keys()] : undefined;
+  }
+
+  /** The placements of the noted buckets. */
+  get placements(): ReadonlyMap<string, number> {
+    return this.noted;
+  }
+
+  /** Called when the rows of a dropped bucket are durably deleted. */
+  forget(bucket: string): void {
+    if (this.noted.delete(bucket)) this.storage.commit([{ key: keyOf(bucket), value: undefined }], () => {});
   }
 
   /** Called before a row is committed. */
@@ -48,16 +58,19 @@ export class StoredBuckets {
     if (this.noted.has(bucket) || this.noted.size >= NOTED_MAX) return;
     // A page has a sort key, although its bucket may have no cells.
     if (isPageRow(row)) return;
-    this.noted.add(bucket);
+    this.noted.set(bucket, placementOfRow(row));
     const { name, hasMarks } = this.latticeOf(bucket);
     // A mark has no sort key, although its bucket has cells.
     const type = sortOfRow(row).length === 0 && !hasMarks ? name : `${ROW} of ${name}`;
     const record = new Writer().u8(RECORD_FORMAT).text(bucket).text(type).u8(placementOfRow(row));
-    const key = new Writer().raw(PREFIX).text(bucket).finish();
-    this.storage.commit([ownRecord(key, record.finish())], (error) => {
+    this.storage.commit([ownRecord(keyOf(bucket), record.finish())], (error) => {
       if (error !== undefined) this.noted.delete(bucket);
     });
   }
+}
+
+function keyOf(bucket: string): Uint8Array {
+  return new Writer().raw(PREFIX).text(bucket).finish();
 }
 
 /** The stored buckets that can be read. */

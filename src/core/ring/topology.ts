@@ -4,6 +4,7 @@
  */
 import type { Features } from "../config/bucket-features.js";
 import type { NodeId } from "../ports.js";
+import type { Drops } from "./generations.js";
 import type { Layout } from "./layout.js";
 
 /**
@@ -55,6 +56,8 @@ export interface Topology {
   readonly features?: Features;
   /** The highest number that a feed or an index has ever had. */
   readonly lastFeatureNumber?: number;
+  /** The generations of buckets. It is undefined in a cluster that has never dropped one. */
+  readonly drops?: Drops;
   /** Set once an operator has overridden a setting of a bucket, which earlier releases would not obey. */
   readonly hasHadOverrides?: true;
 }
@@ -100,10 +103,12 @@ export interface Progress {
   readonly unreadyNew: number;
   /** How many partitions this node still has to hand over and drop. */
   readonly undropped: number;
-  /** The highest ballot that this node has promised, or its floor, as of `step`. */
+  /** The highest ballot or version that this node has taken, or its floor, as of `step`. */
   readonly highestBallotUs: number;
   /** The bytes that this node has fetched in the present change. */
   readonly copiedBytes: number;
+  /** The closed generations of buckets in which this node has no unfinished commit. */
+  readonly finished?: readonly string[];
 }
 
 /** Whether the cluster has its cluster log. Only that log records which store each member has. */

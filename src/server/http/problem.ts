@@ -22,6 +22,7 @@ export const PROBLEMS = {
   "out-of-range": { status: 409, title: "Out of the range of a counter" },
   "outdated-context": { status: 409, title: "Changed since the context was read" },
   "no-feed": { status: 409, title: "This bucket has no feed" },
+  "bucket-dropped": { status: 410, title: "This bucket was dropped" },
   "cursor-expired": { status: 410, title: "The feed cannot go on from this cursor" },
   fenced: { status: 412, title: "A higher fencing token was here before" },
   "precondition-failed": { status: 412, title: "The precondition does not hold" },

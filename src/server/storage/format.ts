@@ -7,13 +7,14 @@
  *     4   the tables of one of these, with records that earlier releases must not use: see core/replica/required-abilities.ts
  *     5   the same, with records that the first release of format 4 must not use either
  *     6   the same, with records that 0.3.0 must not use
+ *     7   the same, after the drop of a bucket
  *
  * A store keeps its tables until `murmur upgrade-store` copies it (upgrade.ts). Backups have the table of format 1: they are
  * written once and in order, so they gain nothing from the second table, and earlier releases can restore them.
  */
 import type Sqlite from "better-sqlite3";
 import {
-  FORMAT_WITH_ID_PAGES,
+  FORMAT_WITH_DROPS,
   FORMAT_WITH_REQUIREMENTS,
   formatFor,
   REQUIREMENTS,
@@ -24,7 +25,7 @@ export const APPLICATION_ID = 0x4d55524d;
 export const FIRST_FORMAT = 1;
 export const NEW_STORE_FORMAT = 3;
 /** The highest format that this release opens. It is raised with every change that an older version cannot read. */
-export const NEWEST_FORMAT = FORMAT_WITH_ID_PAGES;
+export const NEWEST_FORMAT = FORMAT_WITH_DROPS;
 
 const ROWS = "CREATE TABLE rows (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID";
 const LARGE = "CREATE TABLE large (id INTEGER PRIMARY KEY, key BLOB NOT NULL, value BLOB NOT NULL)";
@@ -38,14 +39,14 @@ export function raiseFormat(connection: Sqlite.Database, format: number): void {
   if (format > formatOf(connection)) connection.pragma(`user_version = ${format}`);
 }
 
-/** Gives a file format 4, 5 or 6 if the rows that were copied into it require an ability. */
+/** Gives a file a format from 4 on if the rows that were copied into it require an ability. */
 export function raiseFormatForRows(connection: Sqlite.Database): void {
   const { from, to } = REQUIREMENTS;
   const notes = connection.prepare("SELECT key FROM rows WHERE key >= ? AND key < ?").pluck().all(from, to) as Buffer[];
   for (const key of notes) raiseFormat(connection, formatFor(key.subarray(from.length).toString()));
 }
 
-/** The format whose tables a file has. That is the file's own format, but for formats 4 to 6, which have no tables of their own. */
+/** The format whose tables a file has. That is the file's own format, but for formats 4 to 7, which have no tables of their own. */
 export function tableFormatOf(connection: Sqlite.Database): number {
   const format = formatOf(connection);
   if (format < FORMAT_WITH_REQUIREMENTS) return format;

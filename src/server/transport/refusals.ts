@@ -32,7 +32,7 @@ export function isAboutRemoval({ field }: Difference): boolean {
 
 /** How a node refuses a peer whose release lacks abilities that its store requires. The peer shows these words as they are. */
 export function tooOld(lacking: readonly string[]): Difference {
-  const release = ["array-indexes", "bucket-overrides", "id-pages", "typed-indexes"].some((ability) =>
+  const release = ["array-indexes", "bucket-overrides", "drop", "id-pages", "typed-indexes"].some((ability) =>
     lacking.includes(ability),
   )
     ? "0.4.0"

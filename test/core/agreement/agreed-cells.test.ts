@@ -26,7 +26,7 @@ let soon: (() => void)[];
 let timers: { readonly dueMs: number; readonly fn: () => void }[];
 let nowMs: number;
 let lastUs: number;
-let topology: { aboveUs: number };
+let topology: { step: number; aboveUs: number };
 /** The owners and versions of each message with decided states. */
 let merged: [string, number[]][];
 /** What was sent and not yet answered. */
@@ -39,7 +39,7 @@ beforeEach(() => {
   merged = [];
   nowMs = 0;
   lastUs = 100;
-  topology = { aboveUs: 0 };
+  topology = { step: 1, aboveUs: 0 };
   const after = (delayMs: number, fn: () => void) => {
     assert.ok(delayMs >= 0, "as the clock of a process wants it");
     const timer = { dueMs: nowMs + delayMs, fn };

@@ -48,7 +48,13 @@ function start(): void {
   acceptor = new Acceptor({
     world: { storage, meter: new SimMeter() },
     latticeOf: () => latticeNamed("agreed") as AnyLattice,
-    replica: { isOwnAndReady: () => true, countsForWrites: () => true, hasRoomFor: () => true, onDamaged: () => {} },
+    replica: {
+      isOwnAndReady: () => true,
+      countsForWrites: () => true,
+      isForgotten: () => false,
+      hasRoomFor: () => true,
+      onDamaged: () => {},
+    },
     hybridClock: { observe: () => {}, nowMs: () => 0, latestSaneUs: () => SANE_US },
     entryAges: { isClockOff: false, passedMs: 0 },
     isConfirmed: () => true,

@@ -331,6 +331,14 @@ export class FakeStore implements NodeApi, ReportSource {
   readonly features = () => this.featuresInEffect;
   readonly whyNotInEffect = () => "the files differ";
 
+  isDropped(): boolean {
+    return false;
+  }
+
+  dropCommand(): never {
+    throw new Error("the fake node has no cluster log");
+  }
+
   unknownBucket(bucket: string): string | undefined {
     return bucket === "unheard-of" ? "n1 does not know this bucket yet" : undefined;
   }

@@ -7,6 +7,8 @@ import { withFields } from "../../../util/with-fields.js";
 import { type CoordinatorParts, type Failure, failureBeforeSending, locateRow } from "../../coordinator/coordinator.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
 import type { Stamp } from "../../crdt/stamp.js";
+import { bucketOfRow } from "../../replica/rows.js";
+import { isDropped, isForgotten } from "../../ring/generations.js";
 import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
 import { ForwardedProposal, type ProposalEnd, READING, withAbleOwners } from "../forwarded-proposal.js";
 
@@ -29,6 +31,15 @@ export const HELD: Failure = failureBeforeSending(
   "a backup holds transactions back for a few seconds: try again",
 );
 
+const DROPPED: Failure = failureBeforeSending("unavailable", "QUORUM", "one of the buckets has just been dropped");
+const WITHOUT_STATE = {
+  kind: "propose-reply",
+  state: undefined,
+  version: undefined,
+  mayHaveApplied: false,
+  detail: "",
+} as const;
+
 /** Repeats a step until it has an answer or the time is over. After a failure it may still be made, at any time. */
 export function sendStep(
   parts: CoordinatorParts,
@@ -39,6 +50,8 @@ export function sendStep(
   const { row, attempt, step } = order;
   const wanted = withFields(READING, order.wanted, { step });
   const send = () => {
+    const known = answerAfterDrop(parts, order);
+    if (known !== undefined) return parts.later(() => done(known));
     const place = withAbleOwners(parts, locateRow(parts, row));
     const input = { wanted, version: attempt, level: "QUORUM" as const, deadlineMs: time.remainingMs };
     new ForwardedProposal(parts, place, input, (end) => {
@@ -55,6 +68,20 @@ export function sendStep(
     cancelDeadline();
     send();
   });
+}
+
+/** The answer to a step in a dropped bucket, or undefined if the step has to be sent. */
+function answerAfterDrop(
+  { ring: { topology } }: CoordinatorParts,
+  { row, attempt, step }: StepOrder,
+): ProposalEnd | undefined {
+  if (topology.drops === undefined || !isDropped(topology, bucketOfRow(row))) return undefined;
+  if (step.kind === "lock" || step.kind === "decide") return { failure: DROPPED };
+  if (!isForgotten(topology, bucketOfRow(row))) return undefined;
+  if (step.kind !== "verdict") return { ...WITHOUT_STATE, status: "done" };
+  // All commits were completed, so a lock that is left has none. But the values and the names of calls are gone.
+  const isAboutLock = step === PLAIN_VERDICT && attempt !== NO_VERSION;
+  return isAboutLock ? { ...WITHOUT_STATE, status: "barred" } : { failure: DROPPED };
 }
 
 /** Reads the version and the slot of a cell at its proposer, without any value. A verdict on no attempt changes nothing. */

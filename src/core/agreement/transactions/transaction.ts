@@ -21,6 +21,7 @@ import { contextOf, NO_VERSION } from "../../crdt/agreed.js";
 import { BODY_BYTES, type ChangeId, ID_BYTES } from "../../crdt/operation.js";
 import { TRANSACTION_AGE_MS_MAX } from "../../crdt/slot.js";
 import { compareStamps, type Stamp, writeStamp } from "../../crdt/stamp.js";
+import { versionsAboveUs } from "../../ring/generations.js";
 import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
 import { REFUSAL_DETAILS, unmetText, type Versioned } from "../agreed-rules.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
@@ -113,7 +114,14 @@ export class Transaction {
 
   begin(aboveUs = 0): void {
     const aheadUs = this.leadMs === 0 ? 0 : Math.floor((this.parts.hybridClock.nowMs() + this.leadMs) * 1000);
-    beginAttempt(this.parts, Math.max(aboveUs, aheadUs), this.call.time, (attempt) => this.lock(attempt), this.done);
+    const droppedUs = lastDroppedUs(this.parts, this.call);
+    beginAttempt(
+      this.parts,
+      Math.max(aboveUs, aheadUs, droppedUs),
+      this.call.time,
+      (attempt) => this.lock(attempt),
+      this.done,
+    );
   }
 
   /** The items whose conditions the last attempt may not have come to test. */
@@ -290,6 +298,13 @@ export class Transaction {
   private dropLocks(attempt: Attempt): void {
     dropLocks(this.parts, attempt, this.locks);
   }
+}
+
+/** A time that no version in the dropped generations of a call's buckets exceeds, or 0 if there are none. */
+export function lastDroppedUs({ ring }: TransactionParts, { first, others }: Pick<Call, "first" | "others">): number {
+  const { drops } = ring.topology;
+  if (drops === undefined) return 0;
+  return Math.max(...[first, ...others].map(({ address }) => versionsAboveUs(drops, address.bucket)));
 }
 
 function statusOf(end: ProposalEnd): string {

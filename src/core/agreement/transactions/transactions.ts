@@ -19,10 +19,12 @@ import {
 import { planFor } from "../../coordinator/quorum.js";
 import type { NodeId } from "../../ports.js";
 import { skewMsMax } from "../../replica/entry-age.js";
+import { publicNameOf } from "../../ring/generations.js";
 import { READING, withAbleOwners } from "../forwarded-proposal.js";
 import { QueuedTransaction, resumeWaiting } from "./queued-transaction.js";
 import { checkTogether, type LocatedKey, ReadTogether } from "./read-together.js";
 import type { Item } from "./transaction.js";
+import { lastDroppedUs } from "./transaction.js";
 import {
   type ReadTogetherOutcome,
   type ReadTogetherRequest,
@@ -37,6 +39,19 @@ import { failedWith, type TransactionParts } from "./transaction-attempt.js";
 import { OUTCOME_LOST } from "./transaction-finish.js";
 
 type Done = (outcome: TransactOutcome) => void;
+
+/** The name of an earlier commit may have gone with its bucket, so the call could count twice in the other buckets. */
+const NAME_DROPPED: Failed = {
+  ok: false,
+  failure: {
+    ...failureBeforeSending(
+      "timeout",
+      "QUORUM",
+      "one of the buckets was dropped after the transaction began: read the other keys to see whether it committed",
+    ),
+    mayHaveApplied: true,
+  },
+};
 
 export class Transactions {
   private readonly parts: TransactionParts;
@@ -78,6 +93,8 @@ export class Transactions {
     const { id, isFirst, caller } = request;
     const others = items.filter((item) => item !== first);
     const call = { id, isFirst, caller, first, others, beganMs, time };
+    const mayHaveCommitted = id !== undefined && isFirst !== true && request.beganMs !== undefined;
+    if (mayHaveCommitted && beganMs * 1000 < lastDroppedUs(parts, call)) return done(NAME_DROPPED);
     if (request.onlyWaits === undefined) new QueuedTransaction(parts, call, done).begin();
     else resumeWaiting(parts, call, request, done);
   }
@@ -120,8 +137,10 @@ export class Transactions {
     const refusal = refusalOf(parts, { bucket, level: "QUORUM" }, parts.stampRefusal());
     if (refusal !== undefined) return refusal;
     if (!isAgreed(parts, bucket)) {
-      return failedWith("type-mismatch", `transactions need buckets with \`writes: agreed\`, and "${bucket}" is none`)
-        .failure;
+      return failedWith(
+        "type-mismatch",
+        `transactions need buckets with \`writes: agreed\`, and "${publicNameOf(bucket)}" is none`,
+      ).failure;
     }
     if (parts.lostData.covers(() => row)) return OUTCOME_LOST;
     const { owners, otherLayoutOwners } = withAbleOwners(parts, locateRow(parts, row));

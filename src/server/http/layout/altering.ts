@@ -25,6 +25,8 @@ export function alterBucket(
   return decideForAll(call, (view) => {
     const chosen = choose(view);
     if (chosen instanceof Problem) return chosen;
+    const dropped = chosen.find(({ bucket }) => call.edge.node.isDropped(bucket));
+    if (dropped !== undefined) return call.edge.unknownBucket(dropped.bucket);
     const refusal = chosen.map((change) => refusalOf(view, change)).find((each) => each !== undefined);
     if (refusal !== undefined) return conflict(refusal);
     const changes = chosen.filter((change) => !isInEffect(featuresIn(view, change.bucket), change));

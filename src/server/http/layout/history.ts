@@ -6,6 +6,7 @@ import type { HistoryEntry } from "../../../core/cluster-log/log-api.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Decision, kindOfRows } from "../../../core/cluster-log/state.js";
 import { type BucketOverrides, CHANGEABLE, settingText } from "../../../core/config/bucket-overrides.js";
+import { publicNameOf } from "../../../core/ring/generations.js";
 import type { LayoutSpec } from "../../../core/ring/layout.js";
 import { replicationText } from "../../../core/ring/ring.js";
 import { differencesOf } from "../../../core/ring/staging.js";
@@ -55,6 +56,12 @@ function textOf(decision: Decision, phase: string, layout: LayoutSpec | undefine
       return `bucket ${bucketName(decision.name)}: ${kindOfRows(decision.settings)}`;
     case "override":
       return `bucket ${decision.name}: ${overridesText(decision.overrides)}`;
+    case "drop-bucket":
+      return `bucket ${decision.name} is dropped`;
+    case "fence-buckets":
+      return `the last fencing token is known of the dropped ${[...decision.aboveUs.keys()].map(publicNameOf).join(", ")}`;
+    case "forget-buckets":
+      return `all transactions are finished in the dropped ${decision.stored.map(publicNameOf).join(", ")}`;
     case "alter":
       return decision.changes.map((change) => `bucket ${change.bucket}: ${changeText(change)}`).join("; ");
   }

@@ -117,6 +117,14 @@ export const CREATED_BUCKET = report("CreatedBucket", {
   ...BUCKET_FIELDS,
 });
 
+export type DroppedBucket = TypeOf<typeof DROPPED_BUCKET>;
+export const DROPPED_BUCKET = report("DroppedBucket", {
+  node: NODE,
+  bucket: text("Its name."),
+  dropped: flag("False: it was dropped already."),
+  declared: flag("Whether it goes on, empty, because cluster.yaml declares it or Redis' clients use it."),
+});
+
 export type SwitchedFeed = TypeOf<typeof SWITCHED_FEED>;
 export const SWITCHED_FEED = report("SwitchedFeed", {
   node: NODE,

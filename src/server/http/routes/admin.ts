@@ -11,6 +11,7 @@ import * as reports from "../reports/reports.js";
 import { SETTINGS } from "../reports/settings-reports.js";
 import { BACKUP_HOLD_ROUTES } from "./backup-hold.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
+import { DROP_BUCKET_ROUTE } from "./drop-bucket.js";
 import { FEED_ROUTES } from "./feeds.js";
 import { INDEX_ROUTES } from "./indexes.js";
 import { JOBS_ROUTE } from "./jobs.js";
@@ -83,6 +84,7 @@ export const ROUTES: readonly Route[] = [
   ...OWNER_ROUTES,
   ...LAYOUT_ROUTES,
   ...CLUSTER_LOG_ROUTES,
+  DROP_BUCKET_ROUTE,
   ...FEED_ROUTES,
   ...INDEX_ROUTES,
   JOBS_ROUTE,

@@ -110,14 +110,17 @@ function reportOf(node: string, log: ClusterLogApi, limit: number): ClusterLogRe
  * The command that creates a bucket, or why it cannot be created. Returns undefined if it exists with these settings.
  */
 function creation(view: ClusterView, name: string, settings: BucketConfig): Command | Problem | undefined {
-  const isKnown = view.state.buckets.has(name);
+  // The log still has the placement of a dropped bucket whose line has gone from the file.
+  const wasDropped = view.state.topology.drops?.generations.has(name);
+  const isKnown = (wasDropped ? view.config : view.state).buckets.has(name);
   const present = settingsOf(view, name);
   const [was, wanted] = [present, settings].map((each) => replicationText(each.replication));
   const holder = isKnown || [...view.reports.keys()].find((node) => factsOf(view, node).buckets?.includes(name));
   const subject = `the bucket ${name} ${isKnown ? "is there" : `has keys already (at ${holder})`}`;
   if (holder && kindOfRows(present) !== kindOfRows(settings)) {
     const remedy =
-      "create one with another name; `murmur export` and `murmur import` copy the keys whose values fit it";
+      "create one with another name; `murmur export` and `murmur import` copy the keys whose values fit it. " +
+      `Or delete its keys with \`murmur bucket drop ${name}\`, and then create it, or change its line if cluster.yaml has one`;
     return conflict(`${subject}, of the type ${kindOfRows(present)}, and a type never changes: ${remedy}`);
   }
   if (featuresIn(view, name).indexes.length > 0 && kindOfRows(present) !== kindOfRows(settings)) {

@@ -45,7 +45,7 @@ function beginList(
 ): Problem | undefined {
   const { method } = request;
   if (method !== "GET" && method !== "HEAD") return methodNotAllowed(method, "GET, HEAD");
-  const query = parseQuery("list", queryText, edge.bucket(bucket), edge.limits);
+  const query = edge.unknownBucket(bucket) ?? parseQuery("list", queryText, edge.bucket(bucket), edge.limits);
   if (query instanceof Problem) return query;
   const after = query.after === undefined ? undefined : readPageToken(bucket, query.after);
   if (query.after !== undefined && after === undefined) {

@@ -135,10 +135,16 @@ export class Edge {
   }
 
   /**
-   * The refusal of a request for a bucket whose type this node does not know yet. Without it, the parsers would refuse
-   * a correct request as a mistake.
+   * The refusal of a request for a bucket that was dropped, or whose type this node does not know yet. Without it, the
+   * parsers would refuse a correct request as a mistake.
    */
   unknownBucket(name: string): Problem | undefined {
+    if (this.node.isDropped(name)) {
+      return new Problem(
+        "bucket-dropped",
+        `the bucket ${name} was dropped: \`murmur bucket create ${name}\` makes it anew`,
+      );
+    }
     const detail = this.node.unknownBucket(name);
     return detail === undefined ? undefined : new Problem("unavailable", detail);
   }

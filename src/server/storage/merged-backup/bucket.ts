@@ -6,6 +6,7 @@ import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { latticeNameOf } from "../../../core/config/cluster.js";
 import { type AnyLattice, CLEARABLE_CELLS, latticeNamed, ROW } from "../../../core/crdt/registry.js";
 import type { StoredBucket } from "../../../core/replica/stored-buckets.js";
+import { storedNameOf } from "../../../core/ring/generations.js";
 import { BackupError } from "../backup-folder.js";
 
 export interface BackedUpBucket {
@@ -26,7 +27,7 @@ export function bucketInBackup(
   state: ClusterState | undefined,
   noted: readonly StoredBucket[],
 ): BackedUpBucket | undefined {
-  const storedName = name;
+  const storedName = storedNameOf(state?.topology.drops, name);
   const note = noted.find(({ bucket }) => bucket === storedName);
   if (note !== undefined)
     return { storedName, placement: note.placement, lattice: latticeOf(note.type), isKnown: true };

@@ -24,6 +24,7 @@ import {
   rowWithSort,
   sortOfRow,
 } from "../../../core/replica/rows.js";
+import { isForgotten } from "../../../core/ring/generations.js";
 import { compareBytes, equalBytes, NO_BYTES } from "../../../util/bytes.js";
 import { msOfTime } from "../backup-folder.js";
 import type { BackedUpBucket } from "./bucket.js";
@@ -77,6 +78,8 @@ export class MergedRows {
   }
 
   private isCommitted({ first, attempt }: Lock): boolean {
+    const topology = this.coverage.state?.topology;
+    if (topology !== undefined && isForgotten(topology, bucketOfRow(first))) return false;
     const partition = partitionOfRow(first, this.coverage.partitions);
     const { whole, owners } = this.coverage.of(placementOfRow(first), partition);
     if (whole.length === 0) {

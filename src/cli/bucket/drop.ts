@@ -1,0 +1,32 @@
+/**
+ * `murmur bucket drop`: removes a bucket with all its keys, through the cluster log.
+ */
+import type { DroppedBucket } from "../../server/http/reports/layout-reports.js";
+import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import { checkBucket } from "../arguments.js";
+import { openClusterLog } from "../cluster-log/requests.js";
+import type { ClusterOptions } from "../connection/cluster.js";
+import { EXIT, type ExitCode } from "../exit.js";
+import { printJson, say, shown } from "../output/terminal.js";
+import { confirm } from "./clear.js";
+
+export async function dropBucket(
+  name: string,
+  options: ClusterOptions & { readonly yes?: boolean },
+): Promise<ExitCode> {
+  checkBucket(name);
+  const ask = await openClusterLog(options);
+  if (!options.yes) {
+    const { cluster } = await ask<ClusterStatus>("GET", "/v1/cluster");
+    await confirm(`Drop the bucket ${name} of the cluster ${shown(cluster)} with all its keys, for good?`);
+  }
+  const report = await ask<DroppedBucket>("DELETE", `/v1/buckets/${name}`);
+  if (options.json) printJson(report);
+  else if (!report.dropped) say(`bucket ${name} was dropped already`);
+  else if (!report.declared) say(`bucket ${name} is dropped`);
+  else
+    say(
+      `bucket ${name} is dropped, and goes on empty for the cluster file; until it is written, its line there may change or go`,
+    );
+  return EXIT.ok;
+}

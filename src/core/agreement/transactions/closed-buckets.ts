@@ -1,0 +1,153 @@
+/**
+ * Finishes the transactions whose first key lies in a closed generation (core/ring/generations.ts). Once all members have
+ * done so, the generation is forgotten, and each lock that still points into it is aborted.
+ *
+ * No new commit is made in a closed generation. So a cell is finished here when its row has no record of a commit, and
+ * its acceptor nothing later than the row: whatever this node once accepted is then cleared, or can never be decided.
+ */
+
+import { bytesToMapKey } from "../../../util/bytes.js";
+import { agreed } from "../../crdt/agreed.js";
+import { compareStamps } from "../../crdt/stamp.js";
+import { blocked, busy, done, idle, type Job, type Step, UNTIL_REPAIRED } from "../../jobs/job.js";
+import type { JobRun } from "../../jobs/runner.js";
+import type { Read } from "../../ports.js";
+import type { SyncParts } from "../../repair/blocks.js";
+import { agreementKeyOf, rowOfAgreementKey } from "../../replica/acceptor.js";
+import { BucketWalk, type BucketWalkParts } from "../../replica/bucket-walk.js";
+import { unlessDamaged, unlessUnusable } from "../../replica/damage.js";
+import { type Deriver, type RecordChange, stateInRecord } from "../../replica/derived.js";
+import { isPageRow } from "../../replica/page-rows.js";
+import { isRow } from "../../replica/rows.js";
+
+type ClosedBucketsParts = BucketWalkParts &
+  Pick<SyncParts, "storage" | "ring" | "jobs" | "replica"> & {
+    /** Brings a cell to a decided state, and finishes the transaction in its slot. */
+    readonly settle: (row: Uint8Array) => void;
+  };
+
+interface Closing {
+  /** The search for unfinished cells, once it has begun. */
+  walk: BucketWalk | undefined;
+  /** The cells that may be unfinished, by map key. */
+  readonly open: Map<string, Uint8Array>;
+}
+
+const SETTLED_PER_STEP = 64;
+const SETTLE_PAUSE_MS = 500;
+const UNTIL_FINISHED =
+  "the transactions of a dropped bucket are finished, which needs a majority for each of their keys";
+
+export class ClosedBuckets implements Job, Deriver {
+  readonly name = "bucket-close";
+  readonly priority = "steady";
+  private readonly job: JobRun;
+  private readonly closing = new Map<string, Closing>();
+
+  constructor(private readonly parts: ClosedBucketsParts) {
+    this.job = parts.jobs.add(this);
+  }
+
+  start(): void {
+    this.job.start(Number.POSITIVE_INFINITY);
+    this.follow();
+  }
+
+  follow(): void {
+    const closed = this.parts.ring.topology.drops?.closed;
+    if (closed === undefined) return;
+    for (const bucket of this.closing.keys()) if (!closed.has(bucket)) this.closing.delete(bucket);
+    for (const bucket of closed.keys()) {
+      if (!this.closing.has(bucket)) this.closing.set(bucket, { walk: undefined, open: new Map() });
+    }
+    this.job.wake();
+  }
+
+  /** The closed generations in which this node has no unfinished commit. */
+  get finished(): string[] {
+    return [...this.closing].flatMap(([bucket, { walk, open }]) => (walk?.isOver && open.size === 0 ? bucket : []));
+  }
+
+  concerns(bucket: string): boolean {
+    return this.closing.size > 0 && this.closing.has(bucket);
+  }
+
+  /** A record may arrive behind the walk, from a replica that then loses its disk or its partition. */
+  derive({ bucket, row, after }: RecordChange): void {
+    if (isPageRow(row) || decoded(after)?.slot?.kind !== "record") return;
+    this.closing.get(bucket)?.open.set(bytesToMapKey(row), row);
+    this.job.wake();
+  }
+
+  onCommitted(): void {}
+
+  nextReads(): Read[] {
+    return this.unwalked?.[1].walk?.nextReads() ?? [];
+  }
+
+  step(step: Step): void {
+    if (this.closing.size === 0) return step.end(idle());
+    const { unwalked } = this;
+    if (unwalked === undefined) this.settleSome(step);
+    else this.search(step, ...unwalked);
+  }
+
+  private get unwalked(): [string, Closing] | undefined {
+    return [...this.closing].find(([, { walk }]) => !walk?.isOver);
+  }
+
+  private search(step: Step, bucket: string, closing: Closing): void {
+    const { ring, limits } = this.parts;
+    const { walk, open } = closing;
+    if (walk === undefined) {
+      const placement = ring.topology.drops?.closed.get(bucket)?.placement as number;
+      // A scan does not show what was accepted before the drop until that is durable.
+      return step.commit([], () => {
+        closing.walk = new BucketWalk(this.parts, bucket, placement);
+        return busy();
+      });
+    }
+    const rows = walk.next().map(({ key }) => rowOfAgreementKey(key));
+    step.count(rows.length);
+    for (const row of rows) if (isRow(row) && !isPageRow(row) && this.isOpen(row)) open.set(bytesToMapKey(row), row);
+    if (walk.hasGaps) closing.walk = undefined;
+    step.end(walk.hasGaps ? blocked(UNTIL_REPAIRED, limits.healRetryMs) : busy());
+  }
+
+  private settleSome(step: Step): void {
+    let settled = 0;
+    for (const { open } of this.closing.values()) {
+      for (const [name, row] of [...open].slice(0, SETTLED_PER_STEP)) {
+        open.delete(name);
+        if (!this.isOpen(row)) continue;
+        // The cell goes to the end, so that those without a majority do not hold up the others.
+        open.set(name, row);
+        settled++;
+        this.parts.settle(row);
+      }
+    }
+    if (settled > 0) step.end(blocked(UNTIL_FINISHED, SETTLE_PAUSE_MS));
+    else step.end(this.finished.length < this.closing.size ? busy() : done());
+  }
+
+  private isOpen(row: Uint8Array): boolean {
+    const { storage, replica } = this.parts;
+    const stored = replica.latestRow(row);
+    // The row is damaged, and is being fetched from the other replicas.
+    if (stored === undefined) return true;
+    const decided = decoded(stored.state);
+    if (decided?.slot?.kind === "record") return true;
+    const key = agreementKeyOf(row);
+    // An acceptor whose record is damaged stays silent about the cell, so nothing in that record can be decided any more.
+    const accepted = unlessDamaged(() => {
+      const record = storage.latest(key);
+      return decoded(record && stateInRecord(key, record));
+    }, undefined);
+    return accepted !== undefined && (decided === undefined || compareStamps(accepted.stamp, decided.stamp) > 0);
+  }
+}
+
+/** A node whose cluster file gave the bucket another type may have rows that are no agreed states. */
+function decoded(state: Uint8Array | undefined): ReturnType<typeof agreed.decode> {
+  return state && unlessUnusable(() => agreed.decode(state), undefined);
+}

@@ -1,0 +1,44 @@
+/**
+ * Which parts of a node hear of a change in the cluster, and in which order.
+ */
+
+import type { NodeId } from "../ports.js";
+import type { Topology } from "../ring/topology.js";
+import type { NodeParts } from "./wiring.js";
+
+/** Tells the parts that a peer is up that was down, or had never answered. */
+export function onPeerUp(
+  { background, coordinators, tokens, pubsub, redisPeers, memberAbilities }: NodeParts,
+  peer: NodeId,
+  nowMs: number,
+): void {
+  redisPeers.onUp();
+  memberAbilities.onUp();
+  background.antiEntropy.wake(peer);
+  tokens.exchange.compare(peer);
+  pubsub.remind(peer);
+  background.hintDelivery.onUp(peer);
+  coordinators.breaker.onUp(peer, nowMs);
+}
+
+/** Tells the parts that the ring has another topology. Its step may be the same, for example after a new bucket. */
+export function onTopology(
+  { incarnation, local, background, agreement, indexes, feeds }: NodeParts,
+  previous: Topology,
+): void {
+  local.merkle.addPlacements();
+  background.schedule.follow();
+  feeds.journals.follow();
+  feeds.upkeep.wake();
+  incarnation.readiness.follow(previous);
+  background.antiEntropy.onTopology();
+  indexes.upkeep.follow();
+  agreement.closedBuckets.follow();
+  background.bucketPurge.follow(previous);
+}
+
+/** Tells the parts that the topology has gone on to a later step. */
+export function onStep({ background, agreement }: NodeParts): void {
+  agreement.join.startOver();
+  background.moves.wake();
+}

@@ -1,0 +1,104 @@
+/**
+ * A walk over the durable records of one bucket: first its agreements, and then its rows. The key directory leads it past
+ * the rows of other buckets. Agreements are kept for about a minute, so it reads all of those in its placement.
+ */
+
+import type { Limits } from "../config/limits.js";
+import type { Read, Row, Storage } from "../ports.js";
+import type { Span } from "../rpc/messages.js";
+import { agreementKeyOf } from "./acceptor.js";
+import { unlessDamaged } from "./damage.js";
+import type { KeyDirectory } from "./directory.js";
+import { bucketOfRow, positionAfter, positionAt, rowBounds, SPACE, TOKEN_MAX } from "./rows.js";
+import { readSlice, shareOfWalk } from "./slice.js";
+
+export interface BucketWalkParts {
+  readonly storage: Pick<Storage, "scan">;
+  readonly limits: Limits;
+  readonly directory: Pick<KeyDirectory, "spans">;
+}
+
+/** A record costs its reader more than a scan does, so a slice has this share of a scan's rows. */
+const SHARE_OF_SCAN = 1 / 4;
+
+export class BucketWalk {
+  /** Whether the walk has passed records that the disk cannot read. */
+  hasGaps = false;
+  private position: Uint8Array | undefined;
+  private readonly end: Uint8Array;
+
+  constructor(
+    private readonly parts: BucketWalkParts,
+    readonly bucket: string,
+    private readonly placement: number,
+  ) {
+    const { from, to } = rowBounds(placement, 0n, TOKEN_MAX);
+    this.position = agreementKeyOf(from);
+    this.end = to;
+  }
+
+  get isOver(): boolean {
+    return this.position === undefined;
+  }
+
+  get shareDone(): number {
+    const { position, placement } = this;
+    return position?.[0] === SPACE.rows ? shareOfWalk(position, placement + 1) * (placement + 1) - placement : 0;
+  }
+
+  nextReads(): Read[] {
+    return this.nextSpans().map((span) => ({ ...span, ...this.size }));
+  }
+
+  /** The next records of the bucket. There may be none although the walk is not over. */
+  next(): Row[] {
+    const read = this.position?.[0] === SPACE.agreements ? this.nextAgreements() : this.nextRows();
+    return read.filter(({ key }) => bucketOfRow(key) === this.bucket);
+  }
+
+  private get size(): { rowsMax: number; bytesMax: number } {
+    const { scanRowsMax, scanBytesMax } = this.parts.limits;
+    return { rowsMax: Math.ceil(scanRowsMax * SHARE_OF_SCAN), bytesMax: scanBytesMax };
+  }
+
+  private nextSpans(): Span[] {
+    const { position, end } = this;
+    if (position === undefined) return [];
+    if (position[0] === SPACE.agreements) return [{ from: position, to: agreementKeyOf(end) }];
+    // The first span may be the empty rest of the last slice's.
+    const spansMax = this.size.rowsMax + 1;
+    const spans: Span[] = [];
+    for (const span of this.parts.directory.spans(this.bucket, position, end, spansMax)) {
+      if (spans.push(span) === spansMax) break;
+    }
+    return spans;
+  }
+
+  private nextAgreements(): Row[] {
+    const [{ from, to }] = this.nextSpans() as [Span];
+    const { rowsMax, bytesMax } = this.size;
+    const records = unlessDamaged(() => this.parts.storage.scan(from, to, rowsMax, bytesMax), undefined);
+    const last = records?.at(-1);
+    this.hasGaps ||= records === undefined;
+    this.position = last === undefined ? positionAt(this.placement, 0n, this.bucket) : positionAfter(last.key);
+    return records ?? [];
+  }
+
+  private nextRows(): Row[] {
+    const spans = this.nextSpans();
+    const left = this.size;
+    const isLast = spans.length <= left.rowsMax;
+    const read: Row[] = [];
+    for (const { from, to } of spans) {
+      const { rows, next, gapFrom } = readSlice(this.parts.storage, from, to, left);
+      this.hasGaps ||= gapFrom !== undefined;
+      this.position = next ?? (to === this.end ? undefined : to);
+      read.push(...rows);
+      left.rowsMax -= rows.length;
+      for (const { value } of rows) left.bytesMax -= value.length;
+      if (next !== undefined) return read;
+    }
+    if (isLast) this.position = undefined;
+    return read;
+  }
+}
