@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BucketConfig } from "../../../src/core/config/cluster.js";
-import { INDEX_ELEMENTS_MAX, indexFault, parseFields } from "../../../src/core/config/index-definition.js";
+import { INDEX_ELEMENTS_MAX, indexFault, parseFields, typedField } from "../../../src/core/config/index-definition.js";
 import { definitionOf } from "../../../src/core/indexes/index-walk.js";
 import { tuplesOf } from "../../../src/core/indexes/tuples.js";
 import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
@@ -70,25 +70,31 @@ test("the longest arrays are indexed over several slices, and a longer one is co
   assert.deepEqual([status?.entries, status?.unindexed], [10, 1]);
 });
 
-test("an index on an array waits for all members, and then keeps earlier releases out", () => {
-  const cluster = new SimCluster({ seed: 1, hasLog: true, types: ["register"] });
-  cluster.network.lacking.set("n3", ["array-indexes"]);
-  cluster.startAll();
-  settle(cluster);
-  const create = (name: string, ...fields: string[]) =>
-    propose(cluster, "n1", { kind: "alter", changes: [{ kind: "create-index", bucket: "register", name, fields }] });
-  assert.equal(create("plain", "tags").kind, "done");
-  assert.match(JSON.stringify(create("each", "tags[]")), /0\.4\.0 .* an earlier release runs on n3/);
-  settle(cluster);
-  assert.deepEqual(requiredAbilitiesIn(cluster.storage("n1")), ["feed"]);
-  cluster.network.lacking.clear();
-  assert.equal(create("each", "tags[]").kind, "done");
-  settle(cluster);
-  assert.deepEqual(requiredAbilitiesIn(cluster.storage("n2")), ["array-indexes", "feed"]);
-});
+const TYPED = typedField("text", ["tags[]"]);
+for (const [ability, field] of [
+  ["array-indexes", "tags[]"],
+  ["typed-indexes", TYPED],
+] as const) {
+  test(`an index waits for all members, and then keeps earlier releases out: ${ability}`, () => {
+    const cluster = new SimCluster({ seed: 1, hasLog: true, types: ["register"] });
+    cluster.network.lacking.set("n3", [ability]);
+    cluster.startAll();
+    settle(cluster);
+    const create = (name: string, ...fields: string[]) =>
+      propose(cluster, "n1", { kind: "alter", changes: [{ kind: "create-index", bucket: "register", name, fields }] });
+    assert.equal(create("plain", "tags").kind, "done");
+    assert.match(JSON.stringify(create("each", field)), /0\.4\.0 .* an earlier release runs on n3/);
+    settle(cluster);
+    assert.deepEqual(requiredAbilitiesIn(cluster.storage("n1")), ["feed"]);
+    cluster.network.lacking.clear();
+    assert.equal(create("each", field).kind, "done");
+    settle(cluster);
+    assert.deepEqual(requiredAbilitiesIn(cluster.storage("n2")), [ability, "feed"].sort());
+  });
+}
 
-test("the progress that release 0.3.0 has stored counts only for an index without an array", () => {
+test("the progress that release 0.3.0 has stored counts only for an index without an array or a type", () => {
   const counts = (...fields: string[]): boolean =>
     definitionOf({ number: 1, bucket: "b", name: "i", fields, parsedFields: [] }) === JSON.stringify([1, "b", fields]);
-  assert.deepEqual([counts("tags"), counts("tags[]")], [true, false]);
+  assert.deepEqual([counts("tags"), counts("tags[]"), counts(TYPED)], [true, false, false]);
 });

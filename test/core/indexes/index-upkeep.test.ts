@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ALL_INDEXES, expiryOfEntry } from "../../../src/core/indexes/index-entries.js";
 import type { Write } from "../../../src/core/ports.js";
+import { entriesOfBucket } from "../../../src/core/replica/directory-records.js";
 import { ALL_ROWS, SPACE } from "../../../src/core/replica/rows.js";
 import { wrongEntryAt } from "../../../src/sim/checkers/index-entries.js";
 import { bytesToMapKey, textOf, utf8 } from "../../../src/util/bytes.js";
@@ -43,6 +44,20 @@ test("a write that is pending when the index is created gets its entry", () => {
   assert.equal(cluster.disk("n2").keys(ALL_ROWS.from, ALL_ROWS.to, 9).length, 1);
   cluster.build();
   assert.deepEqual(cluster.keys(), ["first", "k"]);
+});
+
+test("the index of an empty bucket is built without a walk over the rows of others", () => {
+  const cluster = new IndexedCluster({ nodes: 1, ...SMALL_SLICES }).fill(100);
+  cluster.alter({ kind: "create-index", bucket: "empty", name: "byN", fields: ["n"] });
+  cluster.runUntil(() => progressAt(cluster, "n1") > 0);
+  assert.ok(cluster.isBuiltAt("n1"));
+});
+
+test("a bucket without entries in the key directory does not pass for empty", () => {
+  const cluster = new IndexedCluster({ nodes: 1, ...SMALL_SLICES }).fill(300).fill(400);
+  const { from, to } = entriesOfBucket(BUCKET);
+  cluster.runUntil(() => cluster.disk("n1").keys(from, to, 1).length === 0);
+  assert.equal(cluster.build().entriesAt("n1").length, 400);
 });
 
 test("the building goes on after a restart, and a built index stays built", () => {
