@@ -453,28 +453,35 @@ function takeCount(
   return undefined;
 }
 
-function takeSort(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
+/** A table stores a binary sort key of up to 1,024 bytes in hexadecimal. */
+const TABLE_SORT_BYTES_MAX = 2048;
+
+export function sortBytesMax({ dynamodb }: BucketConfig, { keyBytesMax }: Limits): number {
+  return dynamodb === undefined ? keyBytesMax : TABLE_SORT_BYTES_MAX;
+}
+
+function takeSort(query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits): Problem | undefined {
   const sort = utf8(value);
   query.sort = sort;
-  return sortRefusal(sort, limits.keyBytesMax);
+  return sortRefusal(sort, sortBytesMax(bucket, limits));
 }
 
 /** `from` may be one byte longer than a sort key: the `next` of a page is its last sort key and a zero byte. */
-function takeFrom(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
+function takeFrom(query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits): Problem | undefined {
   query.from = utf8(value);
-  return sortRefusal(query.from, limits.keyBytesMax + 1, "from");
+  return sortRefusal(query.from, sortBytesMax(bucket, limits) + 1, "from");
 }
 
-function takeTo(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
+function takeTo(query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits): Problem | undefined {
   query.to = utf8(value);
-  return sortRefusal(query.to, limits.keyBytesMax + 1, "to");
+  return sortRefusal(query.to, sortBytesMax(bucket, limits) + 1, "to");
 }
 
 /** An empty prefix is the same as none, since each key begins with it. */
-function takePrefix(query: KeyQuery, value: string, _bucket: BucketConfig, limits: Limits): Problem | undefined {
+function takePrefix(query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits): Problem | undefined {
   if (value === "") return undefined;
   query.prefix = utf8(value);
-  return sortRefusal(query.prefix, limits.keyBytesMax, "prefix");
+  return sortRefusal(query.prefix, sortBytesMax(bucket, limits), "prefix");
 }
 
 function takeDeletedPrefix(query: KeyQuery, value: string, bucket: BucketConfig, limits: Limits): Problem | undefined {

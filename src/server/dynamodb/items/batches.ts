@@ -9,6 +9,7 @@ import { type Projection, project } from "../expressions/projection.js";
 import { expressionsOf } from "../expressions/request.js";
 import type { Call, Input, Output } from "../operation.js";
 import { attributes, flag, list, map, required, structure, type TypeOf, validate } from "../shapes.js";
+import { tableName } from "../tables/names.js";
 import type { Table } from "../tables/table.js";
 import { isObject } from "../values/check.js";
 import type { Item } from "../values/value.js";
@@ -18,7 +19,7 @@ import { type Cells, itemIn } from "./cells.js";
 import type { Changes, Edit } from "./changes.js";
 import { NodeFailure } from "./failures.js";
 import { type Address, addressOfKey, hasDuplicates } from "./keys.js";
-import { ReturnConsumedCapacity, ReturnItemCollectionMetrics, tableNameOrArn } from "./members.js";
+import { ReturnConsumedCapacity, ReturnItemCollectionMetrics } from "./members.js";
 
 const READS_MAX = 100;
 const WRITES_MAX = 25;
@@ -26,7 +27,7 @@ const DUPLICATES = "Provided list of item keys contains duplicates";
 
 const TABLE_READS = structure({ Keys: required(list(attributes, { min: 1 })), ConsistentRead: flag, ...GET_MEMBERS });
 const BATCH_GET = structure({
-  RequestItems: required(map(TABLE_READS, { key: tableNameOrArn, max: READS_MAX })),
+  RequestItems: required(map(TABLE_READS, { key: tableName, max: READS_MAX })),
   ReturnConsumedCapacity,
 });
 const WRITE = structure({
@@ -34,7 +35,7 @@ const WRITE = structure({
   DeleteRequest: structure({ Key: required(attributes) }),
 });
 const BATCH_WRITE = structure({
-  RequestItems: required(map(list(WRITE), { key: tableNameOrArn, max: WRITES_MAX })),
+  RequestItems: required(map(list(WRITE), { key: tableName, max: WRITES_MAX })),
   ReturnConsumedCapacity,
   ReturnItemCollectionMetrics,
 });

@@ -17,10 +17,10 @@ import { type ConflictErrors, retryConflicts } from "../../queues/conflict-retri
 import { KeyQueues } from "../../queues/key-queues.js";
 import { KeyTurns } from "../../queues/key-turns.js";
 import { type GroupMember, WaitingGroup } from "../../queues/waiting-group.js";
-import type { DynamoError } from "../errors.js";
+import { DynamoError } from "../errors.js";
 import type { Item } from "../values/value.js";
 import { type Cells, itemIn, viewOf } from "./cells.js";
-import { hasChangedNothing, NodeFailure, throttled } from "./failures.js";
+import { NodeFailure, throttled } from "./failures.js";
 import type { Address } from "./keys.js";
 
 /** What a change makes of one item. */
@@ -49,7 +49,7 @@ export const CONTENDED: DynamoError = throttled(
   "The request has waited too long for other writes of its items (requestDeadlineMs); nothing was changed",
 );
 const CONFLICTS: ConflictErrors = {
-  isConflict: (thrown) => thrown instanceof NodeFailure && thrown.failure.kind === "unmet" && hasChangedNothing(thrown),
+  isConflict: (thrown) => thrown instanceof NodeFailure && thrown.failure.kind === "unmet",
   lastingConflict: () => CONTENDED,
 };
 /** The longest pause before the first retry. */
@@ -109,7 +109,7 @@ class Group extends WaitingGroup<Member> {
   }
 
   protected hasChangedNothing(thrown: unknown): boolean {
-    return hasChangedNothing(thrown);
+    return thrown instanceof NodeFailure ? !thrown.failure.mayHaveApplied : thrown instanceof DynamoError;
   }
 
   protected lateRefusal(): DynamoError {

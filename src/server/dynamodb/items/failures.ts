@@ -1,29 +1,16 @@
-/** The failures of the node, as errors by which DynamoDB's clients know whether to try again. */
+/** The errors of operations on items that are no fault of the request. */
 import type { Failure } from "../../../core/coordinator/coordinator.js";
 import { DynamoError } from "../errors.js";
+import { errorOfFailure } from "../failures.js";
 
-type Kind = readonly [type: string, status: number];
-const THROTTLED: Kind = ["ThrottlingException", 400];
-const UNKNOWN_OUTCOME: Kind = ["InternalServerError", 500];
-const UNAVAILABLE: Kind = ["ServiceUnavailable", 503];
-const KINDS: Partial<Record<Failure["kind"], Kind>> = {
-  overloaded: THROTTLED,
-  "too-many-ids": THROTTLED,
-  "too-large": ["ValidationException", 400],
-};
-
+/** An error that keeps the node's failure, by which its catcher decides whether to try again. */
 export class NodeFailure extends DynamoError {
   constructor(readonly failure: Failure) {
-    const { kind, detail, mayHaveApplied } = failure;
-    const [type, status] = mayHaveApplied ? UNKNOWN_OUTCOME : (KINDS[kind] ?? UNAVAILABLE);
-    super(type, mayHaveApplied ? `${detail}; the write may have been applied` : detail, {}, status);
+    const { type, message, fields, status } = errorOfFailure(failure);
+    super(type, message, fields, status);
   }
 }
 
 export function throttled(message: string): DynamoError {
-  return new DynamoError(THROTTLED[0], message);
-}
-
-export function hasChangedNothing(thrown: unknown): boolean {
-  return thrown instanceof NodeFailure ? !thrown.failure.mayHaveApplied : thrown instanceof DynamoError;
+  return new DynamoError("ThrottlingException", message);
 }

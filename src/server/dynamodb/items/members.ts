@@ -1,15 +1,11 @@
 /** The members that the requests of several operations have. */
-import { oneOf, required, type Shape, text } from "../shapes.js";
+import { oneOf, required, text } from "../shapes.js";
+import { tableName } from "../tables/names.js";
 
-const NAME_PATTERN = "[a-zA-Z0-9_.-]+";
-const plainName = text({ min: 1, max: 255, pattern: NAME_PATTERN });
-const arn = text({ max: 1024 });
+const nonEmpty = text({ min: 1 });
 
-export const tableNameOrArn: Shape<string> = (json, path, findings) =>
-  (typeof json === "string" && json.startsWith("arn:") ? arn : plainName)(json, path, findings);
-
-export const TableName = required(tableNameOrArn);
-export const IndexName = text({ min: 3, max: 255, pattern: NAME_PATTERN });
+/** In these operations, DynamoDB refuses an empty name with another message than one that is too short. */
+export const TableName = required((json, path, findings) => (json === "" ? nonEmpty : tableName)(json, path, findings));
 export const ReturnConsumedCapacity = oneOf("INDEXES", "TOTAL", "NONE");
 export const ReturnItemCollectionMetrics = oneOf("SIZE", "NONE");
 export const ReturnValuesOnConditionCheckFailure = oneOf("ALL_OLD", "NONE");

@@ -24,7 +24,7 @@ export function withReceipt(change: Change, token: string, request: object, call
       if (before?.request?.B === hash) return items.map(unedited);
       if (before !== undefined) {
         const message = "The ClientRequestToken was used within the last ten minutes, with other parameters";
-        throw new DynamoError("IdempotentParameterMismatchException", message, { Message: message });
+        throw new DynamoError("IdempotentParameterMismatchException", message);
       }
       const op = putOf(receipt, Math.floor(call.edge.wallMs()) + KEPT_MS);
       return [...change.evaluate(items.slice(0, -1)), { before, after: receipt, op }];

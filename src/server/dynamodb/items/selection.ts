@@ -4,6 +4,7 @@ import { projectedNames } from "../expressions/projection.js";
 import type { Expressions } from "../expressions/request.js";
 import type { Call } from "../operation.js";
 import { attributes, flag, integer, oneOf, type structure, type TypeOf } from "../shapes.js";
+import { indexName } from "../tables/names.js";
 import type { Table, TableIndex } from "../tables/table.js";
 import type { Item } from "../values/value.js";
 import {
@@ -15,11 +16,11 @@ import {
   namesProjectedBy,
   tupleIn,
 } from "./keys.js";
-import { IndexName, ReturnConsumedCapacity, TableName } from "./members.js";
+import { ReturnConsumedCapacity, TableName } from "./members.js";
 
 export const PAGE_MEMBERS = {
   TableName,
-  IndexName,
+  IndexName: indexName,
   ReturnConsumedCapacity,
   Select: oneOf("SPECIFIC_ATTRIBUTES", "COUNT", "ALL_ATTRIBUTES", "ALL_PROJECTED_ATTRIBUTES"),
   Limit: integer({ min: 1 }),

@@ -154,6 +154,5 @@ function allOrCancel<Part, Result>(
 function cancelled(reasons: readonly Reason[]): DynamoError {
   const codes = reasons.map(({ Code }) => Code).join(", ");
   const message = `Transaction cancelled, please refer cancellation reasons for specific reasons [${codes}]`;
-  // The API spells the message of this error with a capital.
-  return new DynamoError("TransactionCanceledException", message, { Message: message, CancellationReasons: reasons });
+  return new DynamoError("TransactionCanceledException", message, { CancellationReasons: reasons });
 }

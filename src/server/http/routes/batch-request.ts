@@ -59,6 +59,7 @@ import {
   type Operation,
   PARAMETERS,
   quoted,
+  sortBytesMax,
   sortRefusal,
 } from "../query.js";
 import type { Edge } from "../server/edge.js";
@@ -374,7 +375,7 @@ export class BatchParser {
   private sort(operation: Operation, fields: Fields, { bucket }: Address, place: string): Uint8Array | undefined {
     const { sort: text } = fields;
     const sort = text === undefined ? undefined : bytesOfText(text, `${place}.sort`);
-    const wrong = sort === undefined ? undefined : sortRefusal(sort, this.edge.limits.keyBytesMax, `${place}.sort`);
+    const wrong = sort && sortRefusal(sort, sortBytesMax(this.edge.bucket(bucket), this.edge.limits), `${place}.sort`);
     const problem = wrong ?? cellRefusal(operation, sort, this.edge.bucket(bucket), `${place}.`);
     if (problem !== undefined) throw refuseWith(problem);
     return sort;

@@ -6,7 +6,7 @@ import { asBuffer, utf8 } from "../../../util/bytes.js";
 import { reportAddress } from "../address.js";
 import { DURATION_SCHEMA } from "../openapi/schemas.js";
 import { overloaded, Problem } from "../problem.js";
-import { cellRefusal, sortRefusal, timeoutMsOf } from "../query.js";
+import { cellRefusal, sortBytesMax, sortRefusal, timeoutMsOf } from "../query.js";
 import { OWNERS, REPLICAS, type ReplicasReport } from "../reports/reports.js";
 import { NO_ROOM } from "../server/read-budget.js";
 import { type Route, route } from "./route.js";
@@ -38,7 +38,7 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
       sort: {
         description: "The sort key of a cell. Required in a row bucket, and not allowed in others.",
         schema: { type: "string", minLength: 1 },
-        parse: ([text], limits) => (text === undefined ? text : (sortRefusal(utf8(text), limits.keyBytesMax) ?? text)),
+        parse: ([text]) => text,
       },
       timeout: {
         description: "How long to wait for the replicas.",
@@ -54,7 +54,10 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
       const { bucket, key } = address;
       const sort = query.sort === undefined ? undefined : utf8(query.sort);
       const refusal =
-        edge.addressRefusal(address) ?? cellRefusal("replicas", sort, edge.bucket(bucket)) ?? edge.enter(0);
+        edge.addressRefusal(address) ??
+        (sort && sortRefusal(sort, sortBytesMax(edge.bucket(bucket), edge.limits))) ??
+        cellRefusal("replicas", sort, edge.bucket(bucket)) ??
+        edge.enter(0);
       if (refusal !== undefined) return refusal;
       const { type, cells } = edge.bucket(bucket);
       const about = {
