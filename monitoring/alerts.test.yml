@@ -191,3 +191,101 @@ tests:
             exp_annotations:
               summary: n1 refuses connections, because connectionsMax are open
               description: 'Let clients keep and share connections, or raise `connectionsMax` in the cluster file: docs/limits.md.'
+
+  - name: Redis, feeds, indexes, transactions and jobs are in trouble at n1, and in order at n2
+    interval: 1m
+    input_series:
+      - { series: 'murmur_redis_errors_total{job="murmur", instance="n1", code="TRYAGAIN"}', values: '0+50x30' }
+      - { series: 'murmur_redis_errors_total{job="murmur", instance="n2", code="TRYAGAIN"}', values: '0+1x30' }
+      - { series: 'murmur_redis_errors_total{job="murmur", instance="n1", code="NOSCRIPT"}', values: '0x30' }
+      - { series: 'murmur_redis_errors_total{job="murmur", instance="n2", code="NOSCRIPT"}', values: '0+500x30' }
+      - { series: 'murmur_redis_commands_total{job="murmur", instance="n1"}', values: '0+1000x30' }
+      - { series: 'murmur_redis_commands_total{job="murmur", instance="n2"}', values: '0+1000x30' }
+      - { series: 'murmur_redis_errors_total{job="murmur", instance="n1", code="UNSUPPORTED"}', values: '0+100x30' }
+      - { series: 'murmur_redis_errors_total{job="murmur", instance="n2", code="UNSUPPORTED"}', values: '0+1x30' }
+      - { series: 'murmur_feed_pages_total{job="murmur", instance="n1", result="failed"}', values: '0+20x30' }
+      - { series: 'murmur_feed_pages_total{job="murmur", instance="n2", result="failed"}', values: '0+1x30' }
+      - { series: 'murmur_feed_pages_total{job="murmur", instance="n1", result="ok"}', values: '0+100x30' }
+      - { series: 'murmur_feed_pages_total{job="murmur", instance="n2", result="ok"}', values: '0+100x30' }
+      - { series: 'murmur_feed_pages_total{job="murmur", instance="n1", result="cursor-expired"}', values: '_x10 1x20' }
+      - { series: 'murmur_feed_pages_total{job="murmur", instance="n2", result="cursor-expired"}', values: '1x30' }
+      - { series: 'murmur_pages_total{job="murmur", instance="n1", operation="find", result="timeout"}', values: '0+5x30' }
+      - { series: 'murmur_pages_total{job="murmur", instance="n2", operation="find", result="timeout"}', values: '0x30' }
+      - { series: 'murmur_pages_total{job="murmur", instance="n1", operation="find", result="ok"}', values: '0+100x30' }
+      - { series: 'murmur_pages_total{job="murmur", instance="n2", operation="find", result="ok"}', values: '0+100x30' }
+      - { series: 'murmur_indexes_building{job="murmur", instance="n1"}', values: '1x130' }
+      - { series: 'murmur_indexes_building{job="murmur", instance="n2"}', values: '1x60 0x70' }
+      - { series: 'murmur_unindexed_values_total{job="murmur", instance="n1", bucket="orders", index="byDay", reason="not-json"}', values: '0+5x30' }
+      - { series: 'murmur_unindexed_values_total{job="murmur", instance="n2", bucket="orders", index="byDay", reason="not-json"}', values: '3x30' }
+      - { series: 'murmur_unindexed_values_total{job="murmur", instance="n1", bucket="orders", index="byDay", reason="missing-field"}', values: '0x30' }
+      - { series: 'murmur_unindexed_values_total{job="murmur", instance="n2", bucket="orders", index="byDay", reason="missing-field"}', values: '0+5x30' }
+      - { series: 'murmur_transaction_conflicts_total{job="murmur", instance="n1", outcome="retried"}', values: '0+600x30' }
+      - { series: 'murmur_transaction_conflicts_total{job="murmur", instance="n2", outcome="retried"}', values: '0+600x30' }
+      - { series: 'murmur_transaction_commits_total{job="murmur", instance="n1"}', values: '0+100x30' }
+      - { series: 'murmur_transaction_commits_total{job="murmur", instance="n2"}', values: '0+1000x30' }
+      - { series: 'murmur_job_blocked{job="murmur", instance="n1", name="purge"}', values: '1x70' }
+      - { series: 'murmur_job_blocked{job="murmur", instance="n2", name="purge"}', values: '1x30 0x40' }
+    alert_rule_test:
+      - alertname: MurmurRedisCommandsFail
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: murmur, instance: n1 }
+            exp_annotations:
+              summary: 'Redis commands fail at n1'
+              description: 'Run `murmur status`, and `murmur slow` for the keys; docs/redis.md explains each `code` of murmur_redis_errors_total.'
+      - alertname: MurmurRedisCommandsRefused
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, instance: n1 }
+            exp_annotations:
+              summary: 'n1 refuses the commands of a Redis program'
+              description: 'The errors that the program gets name the remedy, such as a token or an agreed bucket: docs/redis.md.'
+      - alertname: MurmurFeedReadsFail
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, instance: n1 }
+            exp_annotations:
+              summary: 'Readers of feeds fail at n1'
+              description: 'Run `murmur status`. If the `result` of murmur_feed_pages_total is too-many-readers, let programs share readers: docs/feed.md.'
+      - alertname: MurmurFeedCursorExpired
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, instance: n1, result: cursor-expired }
+            exp_annotations:
+              summary: 'A reader at n1 has lost its place in a feed'
+              description: 'It has to read the bucket anew. Let it read more often, or keep changes for longer: docs/feed.md.'
+      - alertname: MurmurIndexQueriesFail
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, instance: n1 }
+            exp_annotations:
+              summary: 'Queries of indexes fail at n1'
+              description: 'A query needs its level in every partition: run `murmur status`, and `murmur slow` for the late replicas.'
+      - alertname: MurmurIndexNotBuilt
+        eval_time: 125m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, instance: n1 }
+            exp_annotations:
+              summary: 'n1 has been building an index for two hours'
+              description: '`murmur jobs` shows how far index-walk has come, and what it waits for.'
+      - alertname: MurmurValuesNotIndexed
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, bucket: orders, index: byDay, reason: not-json }
+            exp_annotations:
+              summary: 'The index byDay of orders misses new values: not-json'
+              description: 'Queries do not find them. Write them as application/json, with fields that the index can take: docs/indexes.md.'
+      - alertname: MurmurTransactionsConflict
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, instance: n1 }
+            exp_annotations:
+              summary: 'Most attempts of transactions at n1 meet a conflict'
+              description: '`murmur top` shows the keys that they compete for: docs/transactions.md.'
+      - alertname: MurmurJobBlocked
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: murmur, instance: n1, name: purge }
+            exp_annotations:
+              summary: 'The job purge of n1 has been blocked for an hour'
+              description: '`murmur jobs` says what it waits for: docs/operations.md.'

@@ -133,3 +133,89 @@ groups:
         annotations:
           summary: 'Tombstones and expired values have grown for a day at {{ $labels.instance }}; the cause is {{ $labels.cause }}'
           description: '`murmur status` says what holds up their collection, and what helps: docs/operations.md.'
+
+      # Programs expect some errors, such as NOSCRIPT. These codes are no fault of theirs.
+      - alert: MurmurRedisCommandsFail
+        expr: |
+          sum by (job, instance) (rate(murmur_redis_errors_total{code=~"TRYAGAIN|NOREPLICAS|MISCONF|INCOMPLETE|timeout"}[5m]))
+            / sum by (job, instance) (rate(murmur_redis_commands_total[5m])) > 0.01
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Redis commands fail at {{ $labels.instance }}'
+          description: 'Run `murmur status`, and `murmur slow` for the keys; docs/redis.md explains each `code` of murmur_redis_errors_total.'
+
+      - alert: MurmurRedisCommandsRefused
+        expr: |
+          sum by (job, instance) (rate(murmur_redis_errors_total{code=~"ERR|UNSUPPORTED|CROSSSLOT|WRONGTYPE|NOAUTH|NOPERM|WRONGPASS"}[5m]))
+            / sum by (job, instance) (rate(murmur_redis_commands_total[5m])) > 0.05
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} refuses the commands of a Redis program'
+          description: 'The errors that the program gets name the remedy, such as a token or an agreed bucket: docs/redis.md.'
+
+      - alert: MurmurFeedReadsFail
+        expr: |
+          sum by (job, instance) (rate(murmur_feed_pages_total{result=~"failed|too-many-readers"}[5m]))
+            / sum by (job, instance) (rate(murmur_feed_pages_total[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Readers of feeds fail at {{ $labels.instance }}'
+          description: 'Run `murmur status`. If the `result` of murmur_feed_pages_total is too-many-readers, let programs share readers: docs/feed.md.'
+
+      # The series begins with the first expired cursor, which `increase` does not see.
+      - alert: MurmurFeedCursorExpired
+        expr: |
+          increase(murmur_feed_pages_total{result="cursor-expired"}[15m]) > 0
+            or (murmur_feed_pages_total{result="cursor-expired"} > 0 unless murmur_feed_pages_total{result="cursor-expired"} offset 15m)
+        labels: { severity: warning }
+        annotations:
+          summary: 'A reader at {{ $labels.instance }} has lost its place in a feed'
+          description: 'It has to read the bucket anew. Let it read more often, or keep changes for longer: docs/feed.md.'
+
+      - alert: MurmurIndexQueriesFail
+        expr: |
+          sum by (job, instance) (rate(murmur_pages_total{operation="find", result=~"internal|unavailable|failed|data-lost|overloaded|clock-skew|timeout|disk-full"}[5m]))
+            / sum by (job, instance) (rate(murmur_pages_total{operation="find"}[5m])) > 0.01
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Queries of indexes fail at {{ $labels.instance }}'
+          description: 'A query needs its level in every partition: run `murmur status`, and `murmur slow` for the late replicas.'
+
+      - alert: MurmurIndexNotBuilt
+        expr: murmur_indexes_building > 0
+        for: 2h
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has been building an index for two hours'
+          description: '`murmur jobs` shows how far index-walk has come, and what it waits for.'
+
+      # A missing field is left out, because a sparse index is often meant.
+      - alert: MurmurValuesNotIndexed
+        expr: sum by (job, bucket, index, reason) (rate(murmur_unindexed_values_total{reason!="missing-field"}[10m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The index {{ $labels.index }} of {{ $labels.bucket }} misses new values: {{ $labels.reason }}'
+          description: 'Queries do not find them. Write them as application/json, with fields that the index can take: docs/indexes.md.'
+
+      - alert: MurmurTransactionsConflict
+        expr: |
+          sum by (job, instance) (rate(murmur_transaction_conflicts_total[5m])) > 1
+            > 2 * sum by (job, instance) (rate(murmur_transaction_commits_total[5m]))
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Most attempts of transactions at {{ $labels.instance }} meet a conflict'
+          description: '`murmur top` shows the keys that they compete for: docs/transactions.md.'
+
+      - alert: MurmurJobBlocked
+        expr: murmur_job_blocked > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'The job {{ $labels.name }} of {{ $labels.instance }} has been blocked for an hour'
+          description: '`murmur jobs` says what it waits for: docs/operations.md.'

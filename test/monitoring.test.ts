@@ -23,7 +23,9 @@ test("the alerts on failing requests know each code that is no fault of the clie
   const expected = Object.entries(PROBLEMS)
     .filter(([code, { status }]) => status >= 500 && !["draining", "index-building", "not-built"].includes(code))
     .map(([code]) => code);
-  const lists = [...pageText("monitoring/alerts.yml").matchAll(/(?:result|code)=~"([^"]+)"/g)];
-  assert.equal(lists.length, 3);
+  const lists = [
+    ...pageText("monitoring/alerts.yml").matchAll(/murmur_(?!redis|feed)\w+\{[^}]*(?:result|code)=~"([^"]+)"/g),
+  ];
+  assert.equal(lists.length, 4);
   for (const [, codes] of lists) assert.deepEqual(codes?.split("|").toSorted(), expected.toSorted());
 });

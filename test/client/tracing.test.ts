@@ -72,6 +72,17 @@ test("each call is a span of its own caller, with its level and its node", async
   assert.deepEqual([get?.attributes["db.response.status_code"], get?.status.code], ["404", SpanStatusCode.UNSET]);
 });
 
+test("a request has the ids of its span and of a subscriber, in characters that a header can have", async (context) => {
+  const { cluster, users, last } = await traced(context);
+  listen(context, "start", (call) => {
+    call.requestId = "order\r\n17";
+  });
+  await users.put("ada", 1);
+  const headers = cluster.asked.findLast(({ method }) => method === "PUT")?.headers;
+  const { traceId, spanId } = last().spanContext();
+  assert.deepEqual([headers?.traceparent, headers?.["x-request-id"]], [`00-${traceId}-${spanId}-01`, "order??17"]);
+});
+
 test("a retry and a hedge are events of one span, which names the node that has answered", async (context) => {
   const { cluster, world, users, spans, last, answerWith } = await traced(context);
   let answerLate: (() => void) | undefined;

@@ -382,6 +382,18 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet();
   },
 
+  async "a slow request of another node is listed with its late replica and its id"(scene) {
+    const { cluster, go, sees, look, assertQuiet } = scene;
+    const headers = { authorization: `Bearer ${cluster.tokens.admin}`, "x-request-id": MARKUP };
+    await cluster.slow("n3", { percent: 100, delayMs: 120 });
+    await fetch(`${cluster.urls[1]}/v1/buckets/users/keys/late?r=ALL`, { headers });
+    await cluster.heal();
+    await go("slow", "users");
+    await sees(/get users\/late at ALL.*n3 [\d,]+\sms.*404n2, http.*<img src=x/);
+    await look("slow");
+    assertQuiet();
+  },
+
   async "lost updates of another node are listed, and locks with their holders"(scene) {
     const { page, cluster, db, go, sees, press, look, assertQuiet } = scene;
     const headers = { authorization: `Bearer ${cluster.tokens.admin}` };

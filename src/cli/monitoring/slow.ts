@@ -3,8 +3,8 @@
  */
 import type { SlowReport, SlowRequest } from "../../server/http/reports/slow-reports.js";
 import { checkBucket, countOf } from "../arguments.js";
-import { askJson, type ClusterOptions, openCluster } from "../connection/cluster.js";
-import { EXIT, type ExitCode } from "../exit.js";
+import { type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { counted, grouped, paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { cut } from "../output/width.js";
@@ -20,6 +20,7 @@ const SHOWN_MAX = 999_999;
 /** The room for a key on a terminal. */
 const NAME_COLUMNS = 30;
 const HEADS = ["ended", "node", "ms", "request", "of", "result", "waited for", "caller"];
+const TOO_OLD = "the node runs an earlier release, which keeps no slow requests: name an upgraded one with --node";
 const WHY_MISSING = { down: "is down", silent: "has not answered in time", unable: "runs an earlier release" };
 
 export async function slow(options: SlowOptions): Promise<ExitCode> {
@@ -27,7 +28,10 @@ export async function slow(options: SlowOptions): Promise<ExitCode> {
   const limit = options.limit === undefined ? SHOWN : countOf("--limit", options.limit, SHOWN_MAX);
   if (bucket !== undefined) checkBucket(bucket);
   const request = { method: "GET", path: "/v1/cluster/slow", query: { bucket, id, limit: String(limit) } } as const;
-  const report = await askJson<SlowReport>(await openCluster(options), request);
+  const answer = await (await openCluster(options)).ask(request);
+  if (answer.status === 404) throw new CommandFailure(EXIT.failure, TOO_OLD);
+  if (answer.status !== 200) throw problemFailure(answer);
+  const report = jsonOf(answer) as SlowReport;
   if (options.json) printJson(report);
   else printReport(report);
   // A script may look for a request that only the missing node knows.

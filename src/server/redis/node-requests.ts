@@ -244,7 +244,7 @@ export class NodeRequests {
     const level = chosen ?? consistency.read;
     const request = { bucket, after, keysMax, level, hedge, deadlineMs: edge.limits.requestDeadlineMs };
     const outcome = await new Promise<ListOutcome>((done) => edge.reads.list(request, done));
-    edge.time("list", bucket, startedMs);
+    edge.recordPage("list", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome;
   }

@@ -17,6 +17,7 @@ import { REGRESSION_MUTANTS } from "./regression-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
 import { REPEATED_WRITE_MUTANTS } from "./repeated-write-mutants.js";
 import { DURABILITY_MUTANTS, MERGE_MUTANTS, STAMP_MUTANTS, VOTE_MUTANTS } from "./replica-mutants.js";
+import { SLOW_MUTANTS } from "./slow-mutants.js";
 import { SQLITE_MUTANTS } from "./sqlite-mutants.js";
 import { HINT_MUTANTS, REAPER_MUTANTS } from "./tombstone-mutants.js";
 import { DIRECTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from "./transaction-mutants.js";
@@ -51,6 +52,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...AGREEMENT_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...HOLD_MUTANTS,
+  ...SLOW_MUTANTS,
   ...BACKUP_EXPORT_MUTANTS,
   ...FEED_MUTANTS,
   ...DEAD_VALUE_MUTANTS,

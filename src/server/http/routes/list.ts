@@ -57,7 +57,7 @@ function beginList(
   const { level, deadlineMs, keysMax, hedge, prefix } = query;
   edge.reads.list({ bucket, after, prefix, keysMax, level, deadlineMs, hedge }, (outcome) => {
     edge.leave(0);
-    edge.time("list", bucket, startedMs);
+    edge.recordPage("list", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
     const keys = outcome.keys.filter((key) => isUtf8(key)).map((key) => asBuffer(key).toString());
     const binary = keys.length === outcome.keys.length ? undefined : outcome.keys.filter((key) => !isUtf8(key));
