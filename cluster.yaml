@@ -1,5 +1,5 @@
 # Five nodes on this machine: `npx murmur up` starts them.
-# `npx murmur config check` tells whether what you change here makes sense. Every key there is: docs/configuration.md of the package.
+# `npx murmur config check` tells whether what you change here makes sense. Every key there is: docs/reference/configuration.md of the package.
 
 cluster: murmur-demo          # its name; a node of another cluster is refused
 replication: 3                # on how many nodes each key is kept
@@ -47,5 +47,5 @@ buckets:
 # For buckets that are not named above.
 defaults: { type: register }
 
-# Every limit has a name (docs/limits.md) and is set by it, such as:
+# Every limit has a name (docs/reference/limits.md) and is set by it, such as:
 # limits: { valueBytesMax: 4194304, requestDeadlineMs: 5000 }

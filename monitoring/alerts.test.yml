@@ -49,14 +49,14 @@ tests:
           - exp_labels: { severity: critical, job: murmur, instance: n1 }
             exp_annotations:
               summary: 10% of the reads through n1 fail
-              description: Run `murmur status` and start the nodes that are down; docs/http.md explains each `result` of murmur_reads_total.
+              description: Run `murmur status` and start the nodes that are down; docs/reference/http.md explains each `result` of murmur_reads_total.
       - alertname: MurmurWritesFail
         eval_time: 10m
         exp_alerts:
           - exp_labels: { severity: critical, job: murmur, instance: n1 }
             exp_annotations:
               summary: 50% of the writes through n1 fail
-              description: Run `murmur status` and start the nodes that are down; docs/http.md explains each `result` of murmur_writes_total.
+              description: Run `murmur status` and start the nodes that are down; docs/reference/http.md explains each `result` of murmur_writes_total.
       - alertname: MurmurRequestsRefused
         eval_time: 10m
         exp_alerts:
@@ -190,7 +190,7 @@ tests:
           - exp_labels: { severity: warning, job: murmur, instance: n1 }
             exp_annotations:
               summary: n1 refuses connections, because connectionsMax are open
-              description: 'Let clients keep and share connections, or raise `connectionsMax` in the cluster file: docs/limits.md.'
+              description: 'Let clients keep and share connections, or raise `connectionsMax` in the cluster file: docs/reference/limits.md.'
 
   - name: Redis, feeds, indexes, transactions and jobs are in trouble at n1, and in order at n2
     interval: 1m

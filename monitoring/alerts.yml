@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. They expect a job named murmur that scrapes the nodes: docs/metrics.md.
+# Alert rules for Prometheus. They expect a job named murmur that scrapes the nodes: docs/reference/metrics.md.
 groups:
   - name: murmurdb
     rules:
@@ -27,7 +27,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $value | humanizePercentage }} of the reads through {{ $labels.instance }} fail'
-          description: 'Run `murmur status` and start the nodes that are down; docs/http.md explains each `result` of murmur_reads_total.'
+          description: 'Run `murmur status` and start the nodes that are down; docs/reference/http.md explains each `result` of murmur_reads_total.'
 
       - alert: MurmurWritesFail
         expr: |
@@ -37,7 +37,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $value | humanizePercentage }} of the writes through {{ $labels.instance }} fail'
-          description: 'Run `murmur status` and start the nodes that are down; docs/http.md explains each `result` of murmur_writes_total.'
+          description: 'Run `murmur status` and start the nodes that are down; docs/reference/http.md explains each `result` of murmur_writes_total.'
 
       - alert: MurmurRequestsRefused
         expr: |
@@ -125,7 +125,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} refuses connections, because connectionsMax are open'
-          description: 'Let clients keep and share connections, or raise `connectionsMax` in the cluster file: docs/limits.md.'
+          description: 'Let clients keep and share connections, or raise `connectionsMax` in the cluster file: docs/reference/limits.md.'
 
       - alert: MurmurDeadRecordsGrow
         expr: murmur_dead_records_growing > 0

@@ -1,5 +1,5 @@
 /**
- * Makes the text of docs/client-reference.md from the declaration files that the compiler emits for `murmurdb/client`.
+ * Makes the text of docs/reference/client.md from the declaration files that the compiler emits for `murmurdb/client`.
  *
  * TypeScript has no API for this, so the files are read as text. That works because the compiler always lays them out in
  * the same way: a declaration begins at the left margin, and each of its members is indented by four spaces.

@@ -14,7 +14,9 @@ const PAGES = [
   "README.md",
   "CONTRIBUTING.md",
   "CHANGELOG.md",
-  ...readdirSync(join(root, "docs")).flatMap((name) => (name.endsWith(".md") ? `docs/${name}` : [])),
+  ...readdirSync(join(root, "docs"), { recursive: true, encoding: "utf8" }).flatMap((name) =>
+    name.endsWith(".md") ? `docs/${name}` : [],
+  ),
 ];
 const textOf = (page: string) => readFileSync(join(root, page), "utf8");
 const FILES = ["src", "test", "bench"].flatMap((folder) =>
@@ -50,7 +52,7 @@ test("every page that code, messages or shipped files name exists", () => {
   );
   const files = [...FILES, ...shipped, "cluster.yaml"].filter((file) => statSync(join(root, file)).isFile());
   const dead = files.flatMap((file) =>
-    [...textOf(file).matchAll(/(docs\/[a-z-]+\.md)(?:#([\w-]+))?/g)].flatMap(([link, page = "", anchor]) =>
+    [...textOf(file).matchAll(/(docs\/[a-z/-]+\.md)(?:#([\w-]+))?/g)].flatMap(([link, page = "", anchor]) =>
       PAGES.includes(page) && (anchor === undefined || anchorsOf(page).includes(anchor)) ? [] : `${file}: ${link}`,
     ),
   );

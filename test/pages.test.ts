@@ -19,13 +19,15 @@ for (const page of Object.keys(TABLES)) {
 
 test("docs/README.md leads to every page", () => {
   const index = pageText("docs/README.md");
-  const pages = readdirSync(new URL("docs/", ROOT)).filter((name) => name.endsWith(".md") && name !== "README.md");
+  const pages = readdirSync(new URL("docs/", ROOT), { recursive: true, encoding: "utf8" }).filter(
+    (name) => name.endsWith(".md") && name !== "README.md",
+  );
   const missing = pages.filter((name) => !index.includes(`](${name}) |`));
   assert.deepEqual(missing, []);
 });
 
-test("docs/client-reference.md has each method of a bucket, and each class that the client exports", () => {
-  const headings = pageText("docs/client-reference.md").match(/(?<=^##+ ).*/gm) as string[];
+test("docs/reference/client.md has each method of a bucket, and each class that the client exports", () => {
+  const headings = pageText("docs/reference/client.md").match(/(?<=^##+ ).*/gm) as string[];
   const declared = /^export interface Bucket<[^\n]*\{$.*?^\}/ms.exec(pageText("src/client/bucket-types.ts"))?.[0] ?? "";
   const methods = [...declared.matchAll(/^ {2}(\w+)[<(]/gm)].map(([, name]) => `bucket.${name}`);
   assert.ok(methods.includes("bucket.get"));
@@ -33,15 +35,17 @@ test("docs/client-reference.md has each method of a bucket, and each class that 
   assert.deepEqual(missing, []);
 });
 
-test("docs/configuration.md has each key of a cluster file, and no others", () => {
-  const named = [...pageText("docs/configuration.md").matchAll(/^\| `([^`]+)` \| /gm)].map(([, key]) => key as string);
+test("docs/reference/configuration.md has each key of a cluster file, and no others", () => {
+  const named = [...pageText("docs/reference/configuration.md").matchAll(/^\| `([^`]+)` \| /gm)].map(
+    ([, key]) => key as string,
+  );
   const { defaults, ...others } = clusterShape.shape;
   assert.equal(defaults, others.buckets.unwrap().unwrap().valueType, "defaults has the keys of a bucket");
   assert.deepEqual(named.toSorted(), keysOf(z.object(others), "").toSorted());
 });
 
-test("docs/http.md has each code of a problem with its status, and no others", () => {
-  const told = [...pageText("docs/http.md").matchAll(/^\| (\d{3}) \| (\S+) \| /gm)].map(
+test("docs/reference/http.md has each code of a problem with its status, and no others", () => {
+  const told = [...pageText("docs/reference/http.md").matchAll(/^\| (\d{3}) \| (\S+) \| /gm)].map(
     ([, status, code]) => `${status} ${code}`,
   );
   const known = Object.entries(PROBLEMS).map(([code, { status }]) => `${status} ${code}`);

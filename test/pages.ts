@@ -14,11 +14,11 @@ export const ROOT = new URL("../../", import.meta.url);
 
 /** By page: the content of its tables, by name. */
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
-  "docs/client-reference.md": { reference: clientReference },
-  "docs/limits.md": {
+  "docs/reference/client.md": { reference: clientReference },
+  "docs/reference/limits.md": {
     limits: limitsTable,
   },
-  "docs/metrics.md": { metrics: metricsTables },
+  "docs/reference/metrics.md": { metrics: metricsTables },
 };
 
 /** The text of the page with tables from the present code. */
@@ -38,8 +38,8 @@ export function pageText(page: string): string {
 const SIZES = ["keyBytesMax", "valueBytesMax", "batchItemsMax", "batchBytesMax", "listKeysMax", "rangeItemsMax"];
 
 function limitsTable(): string {
-  const pages = readdirSync(new URL("docs/", ROOT)).filter(
-    (name) => name.endsWith(".md") && !/^(limits|client)/.test(name),
+  const pages = readdirSync(new URL("docs/", ROOT), { recursive: true, encoding: "utf8" }).filter(
+    (name) => name.endsWith(".md") && !/^(reference\/)?(limits|client)/.test(name),
   );
   const texts = [...pages.map((name) => `docs/${name}`), "monitoring/alerts.yml"].map(pageText);
   const words = new Set([...SIZES, ...texts.join(" ").split(/\W+/)]);

@@ -21,7 +21,10 @@ export const OF_PEERS = join("docs", "documents.md");
 const OF_SCRIPTS = join("docs", "redis-scripts.md");
 /** Their programs build on each other, in a cluster of their own: walkthroughs.long.ts runs them. */
 export const WALKTHROUGHS = [join("docs", "tutorial.md"), join("docs", "data-modelling.md")];
-const PAGES = ["README.md", ...readdirSync(join(ROOT, "docs")).map((name) => join("docs", name))];
+const PAGES = [
+  "README.md",
+  ...readdirSync(join(ROOT, "docs"), { recursive: true, encoding: "utf8" }).map((name) => join("docs", name)),
+];
 const OF_SAMPLES = PAGES.filter((page) => ![OF_PEERS, OF_SCRIPTS, ...WALKTHROUGHS].includes(page));
 
 /** The samples by name. Throws if code that imports the package is not marked as a sample. */

@@ -1,4 +1,4 @@
-/** docs/architecture.md names the functions that run for a PUT, in files that exist: three nodes in this process show it. */
+/** docs/internals/architecture.md names the functions that run for a PUT: three nodes in this process show it. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
@@ -16,7 +16,7 @@ const SILENT = { info() {}, warn() {}, error() {} };
 
 /** The steps of the page: a file and a function each. */
 function steps(): string[] {
-  const page = readFileSync(join(ROOT, "docs/architecture.md"), "utf8");
+  const page = readFileSync(join(ROOT, "docs/internals/architecture.md"), "utf8");
   const [, block = ""] = /^```put\n(.*?)^```/ms.exec(page) ?? [];
   return [...block.matchAll(/^(\S+)\.ts (\w+)/gm)].map(([, file, name]) => `${file} ${name}`);
 }

@@ -55,7 +55,7 @@ function clusterText(cluster: string, hosts: readonly string[]): string {
   const nodes = hosts.map((host, index) => `  - { id: n${index + 1}, host: ${stringify(host).trim()}, ${PORTS} }\n`);
   return `# A cluster on several hosts. hosts/ has a folder for each of them, with a copy of this file.
 # After a change here, \`murmur certs\` brings the copies up to date, and \`murmur config check\` tells whether it makes sense.
-# Every key there is: docs/configuration.md of the package.
+# Every key there is: docs/reference/configuration.md of the package.
 
 cluster: ${stringify(cluster).trim()}
 replication: ${defaultReplication(hosts.length)}                # on how many nodes each key is kept

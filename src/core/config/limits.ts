@@ -2,7 +2,7 @@
  * All limits of MurmurDB, and the consistency levels.
  *
  * Every queue, cache and message has a limit with a name, a unit and a reason. `cluster.yaml` can set each of them by
- * its name under `limits:`. A full queue refuses early and never grows. The reasons appear on the page docs/limits.md,
+ * its name under `limits:`. A full queue refuses early and never grows. The reasons are in docs/reference/limits.md,
  * which is made from `LIMITS`, and in the messages about wrong values.
  *
  * The names are released and stay. Some have words that the code no longer uses:

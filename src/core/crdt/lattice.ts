@@ -5,7 +5,7 @@
  * merge takes it back to an earlier state. Convergence, read repair, hints and anti-entropy follow from that alone:
  * they send states and merge them, in any order, any number of times. So coordinator, replica and repair treat all types
  * alike, but for the register (`blind`). test/core/crdt/laws.ts checks the laws for every lattice. To add a type, see
- * docs/architecture.md.
+ * docs/internals/architecture.md.
  *
  * An absent key is `bottom`. A failure is not a state: an error, a timeout or an unreadable row is never merged and
  * never counts.

@@ -1,6 +1,6 @@
 /**
  * The registry of data types: the lattice for each `type` of a bucket. Coordinator, replica and repair get a `Lattice`
- * from here, and do not ask which type it is. To add a type, see docs/architecture.md.
+ * from here, and do not ask which type it is. To add a type, see docs/internals/architecture.md.
  */
 import { agreed } from "./agreed.js";
 import { withMarks } from "./clear-mark.js";

@@ -2,7 +2,7 @@
  * All metrics of a node: their kinds, labels and help texts.
  *
  * The rest of the code counts by name only. The texts here appear in the scrapes (`# HELP`) and on the page
- * docs/metrics.md, which is made from this file.
+ * docs/reference/metrics.md, which is made from this file.
  */
 import { JOB_NAMES } from "../../core/jobs/job.js";
 import { GROWTH_CAUSES } from "../../core/repair/collection/dead-records.js";
@@ -376,7 +376,7 @@ const MEMBERS: Metrics = {
   murmur_malformed_frames_total: counter("Frames from peers that could not be decoded."),
 };
 
-/** The metrics, grouped by the headings of docs/metrics.md. */
+/** The metrics, grouped by the headings of docs/reference/metrics.md. */
 export const METRIC_GROUPS: Readonly<Record<string, Metrics>> = {
   "The node": NODE,
   Requests: REQUESTS,
