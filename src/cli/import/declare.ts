@@ -10,6 +10,15 @@ const KEY_FIELDS = () =>
     "the field that is the key; a.b is the field b of the object a; several --key make one key (needed unless the file is an export)",
   ).argParser((field: string, before: readonly string[] | undefined) => [...(before ?? []), field]);
 
+const TABLE = () =>
+  new Option(
+    "--table <table>",
+    "in place of --bucket: a table of DynamoDB's API; the file may be the folder of DynamoDB's export",
+  ).conflicts([
+    ...["bucket", "key", "keySeparator", "value", "sort", "encoding", "columns", "headerLine", "types", "decimal"],
+    ...["consistency", "resume", "state"],
+  ]);
+
 export function addImportCommand(program: Command, onExit: OnExit): void {
   const command = declare(
     program,
@@ -21,10 +30,12 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
       "murmur import products.csv --bucket products --key sku --types price:number,stock:number",
       "murmur import visits.csv --bucket visits --key page --value count --resume",
       "murmur export users | murmur import - --bucket users --config other.yaml",
+      "murmur import AWSDynamoDB/01700000000000-1a2b3c4d --table Orders",
     ],
   )
     .argument("<file>", "CSV with a header row, NDJSON, a JSON array, or an export; .gz too; -: stdin")
-    .requiredOption("--bucket <bucket>", "the bucket to store the records in")
+    .option("--bucket <bucket>", "the bucket to store the records in")
+    .addOption(TABLE())
     .addOption(KEY_FIELDS())
     .option("--key-separator <text>", "what stands between the fields of a key", ":")
     .option("--value <field>", "the field that is the value (default: the whole record)")
@@ -43,7 +54,11 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     .option("--concurrency <count>", "how many records to send at the same time", "1024")
     .option("--resume", "continue where an earlier run of the same import ended")
     .option("--state <file>", "where to keep the checkpoint (default: FILE.murmur-import)");
-  withClusterOptions(command).action(async (file, options) =>
-    onExit(await (await import("./import.js")).importFile(file, options)),
-  );
+  withClusterOptions(command).action(async (file, options) => {
+    if (options.table !== undefined)
+      return onExit(await (await import("./dynamodb/import-table.js")).importTable(file, options));
+    if (options.bucket === undefined)
+      command.error("error: required option '--bucket <bucket>' or '--table <table>' not specified");
+    onExit(await (await import("./import.js")).importFile(file, options));
+  });
 }

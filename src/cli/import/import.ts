@@ -56,7 +56,7 @@ interface ImportPlan extends BatchPlan {
 const AHEAD_MAX = 16_384;
 const FAILURES_SHOWN_MAX = 20;
 /** If the first so many records all fail, the reason is not in the records, and the import ends. */
-const FAILED_AT_START_MAX = 100;
+export const FAILED_AT_START_MAX = 100;
 
 /**
  * One run over the file. Batches are sent several at a time and answered in any order, but two writes of one key are
@@ -219,7 +219,7 @@ interface ImportOptions extends ClusterOptions {
   readonly resume?: boolean;
 }
 
-const CONCURRENCY_MAX = 4096;
+export const CONCURRENCY_MAX = 4096;
 const BATCH_RECORDS = 128;
 const CHECKPOINT_EVERY_MS = 1000;
 const NAME_BYTES = 8;
@@ -293,15 +293,8 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
   };
   let complaints = 0;
   const run = new ImportRun(plan, begin, sender, stopping, save, (rejected) => {
-    complaints++;
     rejectedFile?.add(rejected);
-    if (complaints <= FAILURES_SHOWN_MAX)
-      line.interject(`${plan.where}${rejected.place}: ${inOneLine(rejected.reason)}`);
-    if (complaints === FAILURES_SHOWN_MAX + 1) {
-      line.interject(
-        `further failures are counted, not shown${rejectedFile === undefined ? "; --rejected FILE keeps them" : ""}`,
-      );
-    }
+    showFailure(line, ++complaints, `${plan.where}${rejected.place}: ${inOneLine(rejected.reason)}`, rejectedFile);
   });
   const line = new ProgressLine(() => progressState(identity.fileBytes, source, begin, run, line.elapsedMs));
   const saving = setInterval(save, CHECKPOINT_EVERY_MS);
@@ -329,6 +322,16 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
   }
   if (run.failure !== undefined) throw run.failure;
   return run.isStopping || run.settled.failed > 0 ? EXIT.failure : EXIT.ok;
+}
+
+/** Prints the first failures of a run. `count` includes this one. */
+export function showFailure(line: ProgressLine, count: number, text: string, kept: RejectedFile | undefined): void {
+  if (count <= FAILURES_SHOWN_MAX) line.interject(text);
+  if (count === FAILURES_SHOWN_MAX + 1) {
+    line.interject(
+      `further failures are counted, not shown${kept === undefined ? "; --rejected FILE keeps them" : ""}`,
+    );
+  }
 }
 
 /** Where a later run continues. If no record was stored, it tries the failed ones again. */

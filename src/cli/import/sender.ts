@@ -20,8 +20,8 @@ export type Item = (BatchPut | BatchChange) & BinaryKey;
 /** Why the cluster will never accept a record, or undefined if the record is stored. */
 type Refusal = string | undefined;
 
-const ATTEMPTS_MAX = 20;
-const BACKOFF = { backoffMs: 50, backoffMsMax: 2000 };
+export const ATTEMPTS_MAX = 20;
+export const BACKOFF = { backoffMs: 50, backoffMsMax: 2000 };
 const CALL_MS_MAX = 10_000;
 
 /**

@@ -1,0 +1,102 @@
+/**
+ * Writes items through DynamoDB's API, so that they are validated like those of any client. A put may be repeated, so
+ * what fails for a reason outside the item is sent again, long enough to outlast a restart of the cluster.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Item } from "../../../server/dynamodb/values/value.js";
+import { equalJitterMs } from "../../../util/backoff.js";
+import { Cluster, failureOf, jsonOf, Unanswered } from "../../connection/cluster.js";
+import { CommandFailure, EXIT, usage } from "../../exit.js";
+import { shown } from "../../output/terminal.js";
+import { ATTEMPTS_MAX, BACKOFF } from "../sender.js";
+
+export const BATCH_ITEMS_MAX = 25;
+const ANSWER_MS_MAX = 30_000;
+
+interface Answer {
+  /** The name of DynamoDB's error. */
+  readonly error?: string | undefined;
+  readonly message?: string;
+  readonly Table?: { readonly KeySchema: readonly { readonly AttributeName: string }[] };
+  readonly UnprocessedItems?: Readonly<Record<string, readonly unknown[]>>;
+}
+
+export class TableWriter {
+  /** Each route tries another node first. They take turns, so a node that drains or is cut off stops no batch. */
+  private readonly routes: readonly Cluster[];
+  private batches = 0;
+
+  constructor(
+    { urls, expected }: Cluster,
+    private readonly table: string,
+  ) {
+    this.routes = urls.map(
+      (_, first) => new Cluster([...urls.slice(first), ...urls.slice(0, first)], ANSWER_MS_MAX, expected),
+    );
+  }
+
+  async keyNames(turn: number = 0): Promise<string[]> {
+    const { Table, error, message } = await this.ask("DescribeTable", { TableName: this.table }, turn);
+    if (Table !== undefined) return Table.KeySchema.map((key) => key.AttributeName);
+    if (turn + 1 < this.routes.length) return this.keyNames(turn + 1);
+    throw new CommandFailure(error === "ValidationException" ? EXIT.usage : EXIT.levelNotMet, `--table: ${message}`);
+  }
+
+  /** Stores items with different keys. Returns for each why the table refuses it, or undefined. */
+  async store(items: readonly Item[]): Promise<(string | undefined)[]> {
+    const refusal = await this.storeAll(items);
+    if (refusal === undefined || items.length === 1) return items.map(() => refusal);
+    // One invalid item makes a node refuse the whole batch.
+    const middle = items.length >> 1;
+    return [...(await this.store(items.slice(0, middle))), ...(await this.store(items.slice(middle)))];
+  }
+
+  private async storeAll(items: readonly Item[]): Promise<string | undefined> {
+    let left: readonly unknown[] = items.map((item) => ({ PutRequest: { Item: item } }));
+    const batch = this.batches++;
+    for (let attempt = 1; ; attempt++) {
+      let failure: CommandFailure;
+      try {
+        const request = { RequestItems: { [this.table]: left } };
+        const { error, message, UnprocessedItems = {} } = await this.ask("BatchWriteItem", request, batch + attempt);
+        if (error === "ValidationException") return message ?? error;
+        if (error === undefined) left = Object.values(UnprocessedItems).flat();
+        if (left.length === 0) return undefined;
+        failure = new CommandFailure(EXIT.levelNotMet, message ?? "the cluster has left items unprocessed");
+      } catch (error) {
+        if (!(error instanceof Unanswered)) throw error;
+        failure = error;
+      }
+      if (attempt === ATTEMPTS_MAX) throw failure;
+      await sleep(equalJitterMs(attempt - 1, BACKOFF, Math.random()));
+    }
+  }
+
+  /** Throws the errors that end the import. */
+  private async ask(operation: string, request: object, turn: number): Promise<Answer> {
+    const response = await (this.routes[turn % this.routes.length] as Cluster).ask({
+      method: "POST",
+      path: "/",
+      isRepeatable: true,
+      headers: { "X-Amz-Target": `DynamoDB_20120810.${operation}`, "Content-Type": "application/x-amz-json-1.0" },
+      body: Buffer.from(JSON.stringify(request)),
+    });
+    if (response.header("x-amzn-requestid") === "") {
+      throw new CommandFailure(
+        EXIT.failure,
+        `${response.url} does not serve DynamoDB's API (status ${response.status}); upgrade that node`,
+      );
+    }
+    const answer = jsonOf(response) as Answer & { readonly __type?: string };
+    const error = answer.__type?.split("#").at(-1);
+    const detail = answer.message ?? "";
+    if (error === "UnrecognizedClientException") throw failureOf({ code: "unauthorized", detail });
+    if (error === "AccessDeniedException") throw failureOf({ code: "forbidden", detail });
+    if (error === "ResourceNotFoundException") {
+      throw usage(
+        `--table: there is no table ${shown(this.table)}; an export does not define it, so run CreateTable first`,
+      );
+    }
+    return { ...answer, error };
+  }
+}
