@@ -64,6 +64,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "SET, GET and INCR by redis-benchmark, singly and in pipelines, beside Redis",
       load: () => import("./redis/redis-benchmark.js"),
     },
+    dynamodb: {
+      purpose: "CPU time of GetItem and PutItem, beside an agreed bucket over our HTTP, and dynalite",
+      load: () => import("./dynamodb/items.js"),
+    },
     feed: {
       purpose: "writes with and without a feed, the delay to its reader, duplicates, and catching up",
       load: () => import("./feed/feed.js"),
