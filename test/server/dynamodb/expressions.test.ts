@@ -150,6 +150,18 @@ test("each limit admits its last value and refuses the next", () => {
   assert.throws(withValue(":a", "x".repeat(2 ** 21 - 1)), /2 MB/);
 });
 
+test("a search for a large map in a list goes through the map's names once", () => {
+  let listings = 0;
+  const large = new Proxy(Object.fromEntries(Array.from({ length: 100 }, (_, index) => [index, N(index)])), {
+    ownKeys(map) {
+      listings++;
+      return Reflect.ownKeys(map);
+    },
+  });
+  assert.ok(!holds(conditionOf("contains(l, m)"), { l: { L: Array(100).fill({ M: {} }) }, m: { M: large } }));
+  assert.equal(listings, 1);
+});
+
 const UPDATES: Readonly<Record<string, object>> = {
   "SET n = s, s = n": { n: ITEM.s, s: ITEM.n },
   "set x = if_not_exists(x, :10) - n, n = (n + :1)": { x: N(8), n: N(3) },

@@ -1,7 +1,7 @@
 /**
  * Evaluates conditions. A missing attribute or one of another type is no error: it equals nothing, and has no order.
  */
-import { areEqual, compareValues } from "../values/compare.js";
+import { areEqual, compareValues, namesOf } from "../values/compare.js";
 import { type AttributeValue, type Item, membersOf, typeOf } from "../values/value.js";
 import { valueAt } from "./paths.js";
 import type { Condition, Operand, Test } from "./tree.js";
@@ -38,8 +38,9 @@ function passes({ operator, operands }: Test, item: Item): boolean {
     case "attribute_type":
       return typeOf(subject) === other?.S;
     case "=":
+      return areEqual(subject, other);
     case "IN":
-      return others.some((each) => areEqual(subject, each));
+      return [...new Set(others)].some((each) => areEqual(subject, each));
     case "<>":
       return !areEqual(subject, other);
     case "<":
@@ -75,7 +76,7 @@ function evaluate(operand: Operand, item: Item): AttributeValue | undefined {
 
 function sizeOf(value: AttributeValue): number | undefined {
   if (value.B !== undefined) return Buffer.byteLength(value.B, "base64");
-  if (value.M !== undefined) return Object.keys(value.M).length;
+  if (value.M !== undefined) return namesOf(value.M).length;
   return (value.S ?? value.L ?? membersOf(value))?.length;
 }
 

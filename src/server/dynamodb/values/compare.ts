@@ -31,6 +31,16 @@ export function areEqual(a: AttributeValue, b: AttributeValue | undefined): bool
 }
 
 function areEqualItems(a: Item, b: Item): boolean {
-  const entries = Object.entries(a);
-  return entries.every(([name, value]) => areEqual(value, own(b, name))) && entries.length === Object.keys(b).length;
+  const names = namesOf(a);
+  return names.length === namesOf(b).length && names.every((name) => areEqual(a[name] as AttributeValue, own(b, name)));
+}
+
+const MANY_NAMES = 32;
+const namesOfLargeMaps = new WeakMap<Item, readonly string[]>();
+
+/** A large map is listed only once, because one condition may compare it with each element of a long list. */
+export function namesOf(map: Item): readonly string[] {
+  const names = namesOfLargeMaps.get(map) ?? Object.keys(map);
+  if (names.length >= MANY_NAMES) namesOfLargeMaps.set(map, names);
+  return names;
 }
