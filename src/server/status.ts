@@ -230,6 +230,7 @@ function bucketStatus({ ring }: Node, bucket: string, settings: BucketConfig): C
     type,
     cells,
     writes,
+    table: settings.dynamodb?.table,
     ttlMs,
     replication,
     placement,

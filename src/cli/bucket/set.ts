@@ -2,8 +2,8 @@
  * `murmur bucket set`: switches the feed of a bucket on or off, while the cluster runs.
  */
 import type { SwitchedFeed } from "../../server/http/reports/layout-reports.js";
-import { checkBucket } from "../arguments.js";
 import { openClusterLog } from "../cluster-log/requests.js";
+import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
@@ -20,8 +20,7 @@ const IS_ON = new Map([
   ["false", false],
 ]);
 
-export async function setBucket(name: string, options: SetOptions): Promise<ExitCode> {
-  checkBucket(name);
+export async function setBucket(given: string, options: SetOptions): Promise<ExitCode> {
   const isOn = IS_ON.get(String(options.feed));
   if (isOn === undefined) {
     const others =
@@ -32,6 +31,7 @@ export async function setBucket(name: string, options: SetOptions): Promise<Exit
         : `--feed takes on or off, not ${JSON.stringify(options.feed)}`;
     throw new CommandFailure(EXIT.usage, mistake);
   }
+  const name = await bucketNamed(given, options);
   const ask = await openClusterLog(options);
   const report = await ask<SwitchedFeed>(isOn ? "PUT" : "DELETE", `/v1/feeds/${name}`);
   if (options.json) printJson(report);

@@ -7,7 +7,7 @@ import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ChangeJson, ChangePageJson } from "../../server/http/feed/change-json.js";
 import { PageGrowth } from "../../util/page-growth.js";
-import { checkBucket } from "../arguments.js";
+import { bucketNamed } from "../connection/bucket-names.js";
 import { type Cluster, type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import { valueMembers } from "../export/exported.js";
@@ -31,8 +31,8 @@ const RETRY_MS = 500;
 /** How often a request is tried without `--follow`. */
 const ATTEMPTS_MAX = 20;
 
-export async function printChanges(bucket: string, options: ChangesOptions): Promise<ExitCode> {
-  checkBucket(bucket);
+export async function printChanges(name: string, options: ChangesOptions): Promise<ExitCode> {
+  const bucket = await bucketNamed(name, options);
   const { cursorFile, follow } = options;
   let after = (cursorFile === undefined ? undefined : savedCursor(cursorFile)) ?? options.after ?? "start";
   const reader = new PageReader(await openCluster(options, ANSWER_TIMEOUT_MS), bucket, options);

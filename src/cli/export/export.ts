@@ -1,8 +1,10 @@
 /**
  * `murmur export`: writes the content of a bucket, as lines that `murmur import` reads.
  */
+
 import { EXACT_BUCKET, REDIS_BUCKET } from "../../core/config/cluster.js";
 import { checkBucket } from "../arguments.js";
+import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import { counted, grouped, ProgressLine, say, span } from "../output/terminal.js";
@@ -22,14 +24,15 @@ interface ExportOptions extends ClusterOptions {
   readonly force?: boolean;
 }
 
-export async function exportBucket(bucket: string, options: ExportOptions): Promise<ExitCode> {
-  checkBucket(bucket);
+export async function exportBucket(name: string, options: ExportOptions): Promise<ExitCode> {
   const { output: path, resume = false, after, fromBackup } = options;
   if (resume && path === undefined)
     throw usage("--resume goes on with the file of --output; for stdout there is --after");
   if (after !== undefined && path !== undefined) throw usage("--after is for stdout; a file goes on with --resume");
   if (fromBackup === undefined && (options.at ?? options.force) !== undefined)
     throw usage("--at and --force go with --from-backup DIR");
+  const bucket = fromBackup === undefined ? await bucketNamed(name, options) : name;
+  checkBucket(bucket);
   const source =
     fromBackup === undefined
       ? await clusterSource(bucket, options)

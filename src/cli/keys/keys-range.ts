@@ -6,7 +6,7 @@
 import { isUtf8 } from "node:buffer";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
-import { sayIfUnknown } from "../connection/bucket-names.js";
+import { bucketNamed, sayIfUnknown } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterRequest } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { invocation } from "../invocation.js";
@@ -23,8 +23,8 @@ interface ListOptions extends KeyOptions {
   readonly null?: boolean;
 }
 
-export async function list(bucket: string, options: ListOptions): Promise<ExitCode> {
-  checkBucket(bucket);
+export async function list(name: string, options: ListOptions): Promise<ExitCode> {
+  const bucket = await bucketNamed(name, options);
   const path = `/v1/buckets/${bucket}/keys`;
   const { consistency: r, timeout, limit, prefix, json, null: isBeforeZero } = options;
   let leftOut = 0;

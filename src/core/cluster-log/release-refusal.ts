@@ -32,7 +32,9 @@ export function releaseRefusal(nodes: Nodes, command: Command): string | undefin
     const needed = `${command.kind === "bucket" ? "a table" : "dropping a bucket"} needs release 0.4.0 or later on all nodes`;
     return refusalWithout(nodes, ["drop"], needed, memberAbilities.lacking("drop"));
   }
-  if (command.kind !== "alter") return undefined;
+  // With the first drop or table, handshakes admit only releases that know all of these features. So the indexes of a
+  // table, whose definition is stored by now, are never refused because a node is down.
+  if (command.kind !== "alter" || topology.drops !== undefined) return undefined;
   const ofKind = indexKindRefusal(nodes, command.changes);
   if (ofKind !== undefined || topology.features !== undefined) return ofKind;
   return refusalWithout(nodes, ["feed", "indexes"], "feeds and indexes need release 0.3.0 or later on all nodes");

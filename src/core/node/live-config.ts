@@ -225,13 +225,13 @@ function placedBuckets(file: Buckets, first: Layout, state: ClusterState | undef
   );
 }
 
-/** A file may give other settings to a bucket that an operator has made, but not another type. */
+/** A file may give other settings to a bucket that an operator has made, but not another type, and none to a table. */
 function allBuckets(fileBuckets: ClusterState["buckets"], state: ClusterState): ClusterState["buckets"] {
   const all = new Map(fileBuckets);
   for (const [name, logged] of state.buckets) {
     const inFile = all.get(name);
     const fits = inFile !== undefined && kindOfRows(inFile.settings) === kindOfRows(logged.settings);
-    if (isMade(logged) && !fits) all.set(name, logged);
+    if (isMade(logged) && (!fits || logged.settings.dynamodb !== undefined)) all.set(name, logged);
   }
   return all;
 }

@@ -13,6 +13,7 @@ import type { CallFilter } from "../rpc/late-calls.js";
 /** The calls of requests that name no keys. Those that find keys may go on to read them. */
 const KINDS = {
   list: ["scan", "read"],
+  range: ["range", "reverse-range"],
   find: ["find", "read"],
   changes: ["journal-read", "scan", "read"],
   publish: ["publish"],

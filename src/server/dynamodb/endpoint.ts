@@ -2,7 +2,7 @@
  * The entrance for DynamoDB's clients. It takes their tokens and reads their bodies. The rest of this folder is loaded
  * with the first request, or when the cluster has tables, whose upkeep must go on without any request.
  */
-import { catalogOf } from "../../core/cluster-log/tables.js";
+
 import { Problem } from "../http/problem.js";
 import { bodyEncodingRefusal } from "../http/routes/write-key.js";
 import type { Access } from "../http/server/access.js";
@@ -11,6 +11,7 @@ import type { Edge } from "../http/server/edge.js";
 import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
 import { refuse } from "../http/server/responses.js";
 import type { Survey } from "../http/survey/survey.js";
+import { catalogOf } from "../http/table-buckets.js";
 import { TOKEN_PREFIX } from "../http/tokens.js";
 import { LateFile } from "../system/late-file.js";
 import type { Service } from "./service.js";

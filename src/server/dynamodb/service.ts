@@ -13,6 +13,7 @@ import { DynamoError, malformed } from "./errors.js";
 import { itemOperations } from "./items/operations.js";
 import type { Input, Output } from "./operation.js";
 import { callKey, Retries } from "./retries.js";
+import { scopeOf } from "./slow-scope.js";
 import { TableCache } from "./tables/cache.js";
 import { tableOperations } from "./tables/operations.js";
 import { Upkeep } from "./tables/upkeep.js";
@@ -45,7 +46,7 @@ export class Service {
     const operation = this.operations.has(target.name) ? target.name : "unsupported";
     let result = "ok";
     try {
-      const output = await this.run(request, target, body);
+      const output = await this.run(request, response, target, body);
       const bytes = output instanceof Uint8Array ? output : Buffer.from(jsonOf(output));
       sendTogether(edge, response, 200, answerHeaders(bytes), bytes);
     } catch (thrown) {
@@ -63,11 +64,21 @@ export class Service {
     void this.upkeep.run(intervalMs);
   }
 
-  private run(request: HttpRequest, { name, changes }: Target, body: Uint8Array): Output | Promise<Output> {
+  private run(
+    request: HttpRequest,
+    response: HttpResponse,
+    { name, changes }: Target,
+    body: Uint8Array,
+  ): Output | Promise<Output> {
     const { edge } = this;
     const operation = this.operations.get(name);
     if (operation === undefined) throw unsupportedOperation(name);
     const input = inputOf(body);
+    edge.slowHttp.describe(response, () => ({
+      protocol: "dynamodb",
+      operation: name,
+      scope: scopeOf(name, input, this.tables),
+    }));
     const call = new RequestCall(edge, request, body.length, this.tables);
     const id = changes && request.headers["amz-sdk-invocation-id"];
     if (typeof id !== "string") return operation(input, call);

@@ -19,6 +19,7 @@ import { REPEATED_WRITE_MUTANTS } from "./repeated-write-mutants.js";
 import { DURABILITY_MUTANTS, MERGE_MUTANTS, STAMP_MUTANTS, VOTE_MUTANTS } from "./replica-mutants.js";
 import { SLOW_MUTANTS } from "./slow-mutants.js";
 import { SQLITE_MUTANTS } from "./sqlite-mutants.js";
+import { TABLE_MUTANTS } from "./table-mutants.js";
 import { HINT_MUTANTS, REAPER_MUTANTS } from "./tombstone-mutants.js";
 import { DIRECTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from "./transaction-mutants.js";
 import { TURN_MUTANTS } from "./turn-mutants.js";
@@ -44,6 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MINTING_MUTANTS,
   ...INDEX_MUTANTS,
   ...DIRECTED_INDEX_MUTANTS,
+  ...TABLE_MUTANTS,
   ...DIRECTORY_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...DIRECTED_TRANSACTION_MUTANTS,

@@ -2,7 +2,7 @@
  * The catalog: the definitions of all tables, as the cells of one key in an agreed bucket. Compare-and-set decides
  * between concurrent changes. The first CreateTable makes the bucket.
  */
-import { catalogOf } from "../../../core/cluster-log/tables.js";
+
 import type { Level } from "../../../core/config/limits.js";
 import type { Failed, ReadOutcome, WriteOutcome } from "../../../core/coordinator/coordinator.js";
 import type { RangeOutcome } from "../../../core/coordinator/range.js";
@@ -13,6 +13,7 @@ import type { Op } from "../../../core/crdt/operation.js";
 import type { Stamp } from "../../../core/crdt/stamp.js";
 import { asBuffer, utf8 } from "../../../util/bytes.js";
 import type { Edge } from "../../http/server/edge.js";
+import { catalogOf } from "../../http/table-buckets.js";
 import { errorOfFailure } from "../failures.js";
 import type { Definition } from "./definition.js";
 import { freshState } from "./logged.js";

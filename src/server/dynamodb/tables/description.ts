@@ -1,29 +1,25 @@
 /**
  * A table as DescribeTable shows it.
  */
+
 import { type Capacities, type Definition, type IndexDefinition, keyAttributesOf } from "./definition.js";
+import type { TableSizes } from "./sizes.js";
 import type { KeyAttribute } from "./table.js";
 
 /** The warm throughput that DynamoDB reports for a new table which is billed per request. */
 const ON_DEMAND_UNITS = { ReadCapacityUnits: 12_000, WriteCapacityUnits: 4000 };
-
-export interface Size {
-  readonly items: number;
-  readonly bytes: number;
-}
 
 /** What is known of a table beside its definition. */
 export interface Condition {
   readonly status: "CREATING" | "ACTIVE" | "DELETING";
   /** The stored names of the indexes that are not built yet. */
   readonly unbuilt: readonly string[];
-  /** The size of the table, or of one of its indexes. */
-  readonly sizeOf?: (index?: IndexDefinition) => Size;
+  readonly sizes?: TableSizes | undefined;
 }
 
 export function descriptionOf(table: Definition, condition: Condition): object {
   const { capacities, onDemandSinceMs, tableClass } = table;
-  const size = condition.sizeOf?.();
+  const size = condition.sizes?.get("");
   const indexes = (areGlobal: boolean) => {
     const chosen = table.indexes.filter(({ isGlobal }) => isGlobal === areGlobal);
     return chosen.length === 0 ? undefined : chosen.map((index) => indexDescription(table, index, condition));
@@ -55,7 +51,7 @@ export function descriptionOf(table: Definition, condition: Condition): object {
 
 function indexDescription(table: Definition, index: IndexDefinition, condition: Condition): object {
   const { type, attributes } = index.projection;
-  const size = condition.sizeOf?.(index);
+  const size = condition.sizes?.get(index.name);
   const common = {
     IndexName: index.name,
     IndexArn: `${table.arn}/index/${index.name}`,

@@ -5,7 +5,8 @@
  * first, and `settle` then removes the definition. Any node may settle any table at any time, so a change whose node has
  * died is finished by the next request for that table, or by the upkeep.
  */
-import { isDeepStrictEqual } from "node:util";
+import type { Command } from "../../../core/cluster-log/state.js";
+import type { ClusterView } from "../../http/layout/cluster-view.js";
 import { decideForAll } from "../../http/layout/deciding.js";
 import type { Edge } from "../../http/server/edge.js";
 import { DynamoError, invalid } from "../errors.js";
@@ -56,15 +57,15 @@ export class Lifecycle {
   }
 
   async delete(name: string): Promise<Definition> {
-    const { catalog, table, version } = await this.existing(name);
+    const { catalog, table } = await this.existing(name);
     if (table.isProtected) {
       throw invalid(
         "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first.",
       );
     }
-    await catalog.replace(name, version, undefined);
-    const bare = { ...table, indexes: [], timeToLive: undefined };
-    unlessRefused(await decideForAll(this, ({ state }) => ({ kind: "alter", changes: indexChanges(state, bare) })));
+    const drop = ({ state }: ClusterView) =>
+      phaseOf(state, table) === "live" ? this.edge.node.dropCommand(table.bucket) : undefined;
+    unlessRefused(await decideForAll(this, drop));
     await this.settle(catalog, name);
     return table;
   }
@@ -80,15 +81,7 @@ export class Lifecycle {
         await catalog.replace(name, entry.version, undefined);
         continue;
       }
-      const changes = indexChanges(before, table);
-      const decided = await decideForAll(this, (view) => {
-        const phase = phaseOf(view.state, table);
-        if (phase === "new") return bucketCreation(view, table.bucket, { table: name });
-        // Indexes that have changed since the read may belong to a later definition, which this one must not undo.
-        const isCurrent = isDeepStrictEqual(changes, indexChanges(view.state, table));
-        return phase === "live" && isCurrent && changes.length > 0 ? { kind: "alter", changes } : undefined;
-      });
-      unlessRefused(decided);
+      unlessRefused(await decideForAll(this, (view) => nextCommand(view, catalog, name)));
     }
   }
 
@@ -108,4 +101,16 @@ export class Lifecycle {
     );
     return Catalog.known(edge) as Catalog;
   }
+}
+
+/**
+ * The definition is read after the state, and a command has an effect only on the state for which it was chosen. So an
+ * outdated definition cannot undo what a later one has made.
+ */
+async function nextCommand(view: ClusterView, catalog: Catalog, name: string): Promise<Command | undefined> {
+  const { state } = view;
+  const { table } = await catalog.read(name);
+  if (table === undefined || isSettled(state, table) || phaseOf(state, table) === "dropped") return undefined;
+  if (phaseOf(state, table) === "new") return bucketCreation(view, table.bucket, { table: name });
+  return { kind: "alter", changes: indexChanges(state, table) };
 }

@@ -39,11 +39,12 @@ export function bucketCreation(view: ClusterView, name: string, dynamodb: TableM
   const rules = { defaults: settingsOf(view, ""), limits: view.config.limits };
   const settings = newBucket(written, rules, view.state.topology.old.members);
   if (typeof settings === "string") throw invalid(`This cluster cannot have tables: ${settings}`);
-  return { kind: "bucket", name, settings: { ...settings, dynamodb } };
+  return { kind: "bucket", name, settings: { ...settings, dynamodb }, isDisposable: true };
 }
 
 export function phaseOf(state: ClusterState, { bucket }: Definition): "new" | "live" | "dropped" {
-  return state.buckets.has(bucket) ? "live" : "new";
+  if (state.buckets.get(bucket)?.settings.dynamodb !== undefined) return "live";
+  return state.topology.drops?.generations.has(bucket) ? "dropped" : "new";
 }
 
 /** The changes after which the bucket has exactly the indexes of the definition. */

@@ -1,6 +1,7 @@
 /**
  * The operations on tables, their tags and their time to live, and those that tools ask before they use a table.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { operatorOf } from "../../http/layout/deciding.js";
 import type { Survey } from "../../http/survey/survey.js";
@@ -18,6 +19,7 @@ import { Lifecycle, noSuchTable } from "./lifecycle.js";
 import { localState, phaseOf } from "./logged.js";
 import { ACCOUNT, isArn, nameIn, regionOf } from "./names.js";
 import * as requests from "./requests.js";
+import { Sizes } from "./sizes.js";
 
 type TableOperation = (input: Input, call: RequestCall) => object | Promise<object>;
 
@@ -35,6 +37,7 @@ const NO_CONTINUOUS_BACKUPS = {
 };
 
 export function tableOperations(survey: Survey): Record<string, TableOperation> {
+  const estimates = new Sizes();
   return {
     async CreateTable(input, call) {
       const request = named(requests.CREATE_TABLE, input);
@@ -55,7 +58,8 @@ export function tableOperations(survey: Survey): Record<string, TableOperation> 
     },
     async DescribeTable(input, call) {
       const table = await visibleTable(call, named(requests.ONE_TABLE, input).TableName);
-      return { Table: descriptionOf(table, await conditionOf(survey, table)) };
+      const [condition, sizes] = await Promise.all([conditionOf(survey, table), estimates.of(call.edge, table)]);
+      return { Table: descriptionOf(table, { ...condition, sizes }) };
     },
     ListTables: listTables,
     async UpdateTimeToLive(input, call) {

@@ -13,6 +13,7 @@ import { Problem } from "../problem.js";
 import type { RouteCall } from "../routes/route.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpRequest } from "../server/http-call.js";
+import { tableCommandRefusal } from "../table-buckets.js";
 import { ChangeQueue } from "./change-queue.js";
 import type { ClusterView } from "./cluster-view.js";
 
@@ -125,7 +126,8 @@ async function decideNow(call: AtNode, by: string, choose: Choice, queue: Change
     }
     const command = await choose(view);
     if (command === undefined || command instanceof Problem) return command ?? view;
-    const refusal = refusalOf(view.state, command);
+    const refusal =
+      ("request" in call ? tableCommandRefusal(view.state, command) : undefined) ?? refusalOf(view.state, command);
     if (refusal !== undefined) return conflict(refusal);
     const log = clusterLogOf(call) as ClusterLogApi;
     const outcome = await new Promise<ProposalOutcome>((resolve) => {

@@ -34,6 +34,7 @@ export const BUCKET_FIELDS = {
   type: text("As in cluster.yaml."),
   cells: text("The type of the cells, in a row bucket.").optional(),
   writes: z.enum(["agreed"]).describe("Only in agreed buckets, whose writes are decided by consensus.").optional(),
+  table: text("The table of DynamoDB's API whose items it holds.").optional(),
   ttlMs: count("How long its values live, if that is limited.").optional(),
   replication: REPLICATION,
   placement: count("Its index among the placements of /v1/ring.").optional(),

@@ -7,6 +7,7 @@
  * Options such as levels and timeouts mean the same as the query parameters of a key, and the same code parses them. A
  * mistake is refused with its place, such as `reads[3].key`. Then no item is carried out.
  */
+
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchRequest } from "../../../core/coordinator/batch.js";
 import type { ReadRequest, WriteRequest } from "../../../core/coordinator/coordinator.js";
@@ -63,6 +64,7 @@ import {
   sortRefusal,
 } from "../query.js";
 import type { Edge } from "../server/edge.js";
+import { tableWriteRefusal } from "../table-buckets.js";
 
 /** The fields that only a put may have. */
 const VALUE_FIELDS = ["value", "json", "contentType", "ttl"];
@@ -423,6 +425,8 @@ export class BatchParser {
     const unknown = bucket === undefined ? undefined : this.edge.unknownBucket(bucket);
     if (unknown !== undefined) throw refuseWith(unknown);
     const config = bucket === undefined ? this.edge.config.defaults : this.edge.bucket(bucket);
+    const ofTable = operation === "put" ? tableWriteRefusal(config, `${bucket}: `) : undefined;
+    if (ofTable !== undefined) throw refuseWith(ofTable);
     const query = defaultQuery(operation, config, this.edge.limits);
     for (const option of OPTIONS_OF[operation]) {
       const value = this.fields[option];

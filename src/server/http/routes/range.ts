@@ -2,6 +2,7 @@
  * Ranges: `GET` and `DELETE` of `/v1/buckets/{bucket}/partitions/{key}`, for the cells of one key of a row bucket.
  * Cells come in the order of their sort keys or in reverse, a page with each request. A clear has no pages.
  */
+
 import type { IncomingHttpHeaders } from "node:http";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { readLevelBefore } from "../../../core/coordinator/quorum.js";
@@ -20,6 +21,7 @@ import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
 import { refuse, sendProblem, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
+import { tableWriteRefusal } from "../table-buckets.js";
 import { worstProblem, wrappedType } from "./batch.js";
 import { sendFailure } from "./read-key.js";
 
@@ -37,7 +39,7 @@ const READING_SHARE = 0.5;
 function deleteRange(call: HttpCall): Problem | undefined {
   const { edge, response, address, queryText } = call;
   const bucket = edge.bucket(address.bucket);
-  const query = parseQuery("range-delete", queryText, bucket, edge.limits);
+  const query = tableWriteRefusal(bucket) ?? parseQuery("range-delete", queryText, bucket, edge.limits);
   if (query instanceof Problem) return query;
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;

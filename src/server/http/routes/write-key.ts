@@ -43,6 +43,7 @@ import { expectedBytes, readBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
 import { sendProblem, sendTogether } from "../server/responses.js";
+import { tableWriteRefusal } from "../table-buckets.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
 import { sendFailure } from "./read-key.js";
 
@@ -53,7 +54,7 @@ export function put(call: HttpCall): Problem | undefined {
   const { edge, request, response, address, queryText } = call;
   const { headers } = request;
   const bucket = edge.bucket(address.bucket);
-  const unsupported = putRefusal(bucket) ?? bodyEncodingRefusal(headers);
+  const unsupported = tableWriteRefusal(bucket) ?? putRefusal(bucket) ?? bodyEncodingRefusal(headers);
   if (unsupported !== undefined) return unsupported;
   const contentType = contentTypeToStore(headers["content-type"], edge.limits.contentTypeBytesMax);
   if (contentType instanceof Problem) return contentType;
@@ -110,7 +111,8 @@ export function post(call: HttpCall): Problem | undefined {
 /** Begins the request, or returns why it is refused. A body has no meaning here and is ignored. */
 export function remove(call: HttpCall): Problem | undefined {
   const { edge, request, address, queryText } = call;
-  const query = parseQuery("delete", queryText, edge.bucket(address.bucket), edge.limits);
+  const bucket = edge.bucket(address.bucket);
+  const query = tableWriteRefusal(bucket) ?? parseQuery("delete", queryText, bucket, edge.limits);
   if (query instanceof Problem) return query;
   const options = headerOptionsOf(edge, address, query, request.headers);
   if (options instanceof Problem) return options;

@@ -21,6 +21,7 @@ export interface BackedUpBucket {
 /**
  * Finds a bucket by the backup's cluster log, and by what its stores have noted with their first rows. The notes come first:
  * old backups have no log, and a file may have given an empty bucket another type than the log has.
+ * A name that no bucket has may be that of a DynamoDB table.
  */
 export function bucketInBackup(
   name: string,
@@ -32,6 +33,8 @@ export function bucketInBackup(
   if (note !== undefined)
     return { storedName, placement: note.placement, lattice: latticeOf(note.type), isKnown: true };
   const declared = state?.buckets.get(name);
+  const ofTable = [...(state?.buckets ?? [])].find(([, { settings }]) => settings.dynamodb?.table === name);
+  if (declared === undefined && ofTable !== undefined) return bucketInBackup(ofTable[0], state, noted);
   const logged = declared ?? state?.buckets.get("");
   if (logged === undefined) return undefined;
   const { placement, settings } = logged;

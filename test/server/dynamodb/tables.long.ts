@@ -1,0 +1,199 @@
+/** The wire and the tables of DynamoDB's API, on one node in this process. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { crc32 } from "node:zlib";
+import { Retries } from "../../../src/server/dynamodb/retries.js";
+import { writeTokens } from "../../../src/testing/tokens.js";
+import { murmur } from "../../cli/harness.js";
+import { eventually } from "../../eventually.js";
+import { startEdge } from "../http/harness.js";
+import { folderFor, nodeFor } from "../redis/harness.js";
+import { BY_COLOR, defined, keySchema, RawDynamo, RED_ITEMS, tableNamed, WITH_INDEX } from "./tables-harness.js";
+
+const TableName = "Orders";
+const Key = { id: { S: "a" } };
+const signedBy = (keyId: string) => ({
+  authorization: `AWS4-HMAC-SHA256 Credential=${keyId}/20260101/eu-west-1/dynamodb/aws4_request, Signature=0`,
+});
+
+async function bucketsAt(url: string, headers = {}): Promise<{ bucket: string; table?: string }[]> {
+  return ((await (await fetch(`${url}/v1/cluster`, { headers })).json()) as { buckets: [] }).buckets;
+}
+
+test("refusals have DynamoDB's form, whichever part of the server makes them", async (context) => {
+  const edge = await startEdge({ node: { admin: 0 }, limits: { requestsPendingMax: 1 } });
+  context.after(() => edge.stop());
+  const url = `http://127.0.0.1:${edge.server.port}`;
+  const db = new RawDynamo(url);
+  const { response, json } = await db.send("ExecuteStatement");
+  assert.match(`${response.status} ${json.__type} ${json.message}`, /^400 .*#UnknownOperationException .*PartiQL/);
+  assert.equal(response.headers.get("content-type"), "application/x-amz-json-1.0");
+  assert.equal(response.headers.get("x-amz-crc32"), String(crc32(JSON.stringify(json))));
+  assert.match(await db.result("constructor"), /^UnknownOperation/);
+  for (const body of ["", "{", "[]", "null"]) assert.match(await db.result("GetItem", body), /^Serialization/);
+  assert.match(await db.result("PutItem", " ".repeat(2 ** 22 + 1)), /^Validation.*the limit is 4194304/);
+  assert.match(await db.result("DeleteTable", { TableName }), /^AccessDenied.*nodes\[\].admin/);
+  const page = new RawDynamo(url, { origin: "https://other.example" });
+  assert.match(await page.result("DescribeLimits"), /^AccessDenied.*allowedOrigins/);
+  assert.equal(await db.result("DescribeLimits"), "ok", "no refused request is still counted");
+  assert.doesNotMatch(await edge.meter.text(), /constructor/);
+});
+
+test("a definition that DynamoDB refuses, or that asks for a missing feature, is refused", async (context) => {
+  const edge = await startEdge();
+  context.after(() => edge.stop());
+  const db = new RawDynamo(`http://127.0.0.1:${edge.server.port}`);
+  const indexed = (...all: object[]) => ({ ...WITH_INDEX, GlobalSecondaryIndexes: all });
+  const cases: [object, RegExp][] = [
+    [defined({ other: "S" }), /not defined in AttributeDefinitions/],
+    [defined({ id: "S", other: "S" }), /does not exactly match/],
+    [{ KeySchema: keySchema("id", "b", "c") }, /KeySchemaElement.*less than or equal to 2/],
+    [{ BillingMode: "PROVISIONED" }, /must both be specified/],
+    [{ LocalSecondaryIndexes: [BY_COLOR] }, /does not have a range key/],
+    [indexed(BY_COLOR, BY_COLOR), /Duplicate index name/],
+    [indexed(...Array(21).fill(BY_COLOR)), /limit of 20/],
+    [indexed({ ...BY_COLOR, Projection: { ProjectionType: "INCLUDE" } }), /NonKeyAttributes is not specified/],
+    [{ StreamSpecification: { StreamEnabled: true } }, /StreamSpecification.*--feed on/],
+    [{ SSESpecification: { Enabled: true } }, /does not encrypt/],
+    [{ ResourcePolicy: "{}" }, /not support ResourcePolicy/],
+  ];
+  for (const [more, message] of cases)
+    assert.match(await db.result("CreateTable", tableNamed(TableName, more)), message);
+});
+
+test("a table is created, changed and deleted, and a new one of its name is empty", async (context) => {
+  const { url } = await nodeFor(context);
+  const db = new RawDynamo(url);
+  assert.deepEqual(await db.ok("ListTables"), { TableNames: [] });
+  const longest = "z".repeat(255);
+  await db.ok("CreateTable", tableNamed(longest, { StreamSpecification: { StreamEnabled: false } }));
+  const settings = { DeletionProtectionEnabled: true, Tags: [{ Key: "old", Value: "" }] };
+  const { TableArn: ResourceArn } = (await db.ok("CreateTable", tableNamed(TableName, settings))).TableDescription;
+  assert.deepEqual(await db.ok("ListTables", { Limit: 1 }), {
+    TableNames: [TableName],
+    LastEvaluatedTableName: TableName,
+  });
+  assert.deepEqual(await db.ok("ListTables", { ExclusiveStartTableName: TableName }), { TableNames: [longest] });
+  const Tags = ["a", "b", "__proto__"].map((Key) => ({ Key, Value: "1" }));
+  await Promise.all(Tags.map((tag) => db.ok("TagResource", { ResourceArn, Tags: [tag] })));
+  await db.ok("UntagResource", { ResourceArn, TagKeys: ["old"] });
+  assert.deepEqual(new Set((await db.ok("ListTagsOfResource", { ResourceArn })).Tags), new Set(Tags));
+
+  await db.ok("PutItem", { TableName: ResourceArn, Item: { ...Key, color: { S: "red" } } });
+  const alter = (update: object) =>
+    db.ok("UpdateTable", { TableName, ...defined({ color: "S" }), GlobalSecondaryIndexUpdates: [update] });
+  const described = async () => (await db.ok("DescribeTable", { TableName })).Table;
+  await alter({ Create: BY_COLOR });
+  await eventually(described, (table) => table.GlobalSecondaryIndexes[0].IndexStatus === "ACTIVE");
+  assert.equal((await db.ok("Query", { TableName, ...RED_ITEMS })).Count, 1);
+  await alter({ Delete: BY_COLOR });
+  assert.deepEqual((await described()).AttributeDefinitions, defined({ id: "S" }).AttributeDefinitions);
+  await db.ok("PutItem", { TableName, Item: { ...Key, color: { N: "1" } } });
+
+  assert.match(await db.result("DeleteTable", { TableName }), /protected against deletion/);
+  await db.ok("UpdateTable", { TableName, DeletionProtectionEnabled: false });
+  await db.ok("DeleteTable", { TableName });
+  assert.match(await db.result("GetItem", { TableName, Key }), /^ResourceNotFound/);
+  await db.ok("CreateTable", tableNamed(TableName));
+  assert.deepEqual(await db.ok("GetItem", { TableName, Key }), {});
+
+  const retrying = new RawDynamo(url, { "amz-sdk-invocation-id": "one" });
+  const add = async (N: string) => {
+    const AttributeUpdates = { n: { Action: "ADD", Value: { N } } };
+    return (await retrying.ok("UpdateItem", { TableName, Key, AttributeUpdates, ReturnValues: "ALL_NEW" })).Attributes.n
+      .N;
+  };
+  assert.deepEqual(
+    [...(await Promise.all([add("1"), add("1")])), await add("1"), await add("2")],
+    ["1", "1", "1", "3"],
+  );
+});
+
+test("the bucket of a table takes no native writes, and commands find it by the table's name", async (context) => {
+  const { url } = await nodeFor(context);
+  const db = new RawDynamo(url);
+  const run = (...words: string[]) => murmur([...words, "--node", url]);
+  await run("put", "dynamodb", "tables", "mine");
+  for (const name of [TableName, "dynamodb"]) await db.ok("CreateTable", tableNamed(name));
+  assert.equal((await run("keys", "dynamodb")).stdout, "tables\n");
+  await run("bucket", "set", TableName, "--feed", "on");
+  await db.ok("PutItem", { TableName, Item: Key });
+  for (const command of ["export", "changes"]) assert.match((await run(command, TableName)).stdout, /"S":"a"/, command);
+  const buckets = await bucketsAt(url);
+  const bucket = buckets.find(({ table }) => table === TableName)?.bucket as string;
+  const catalog = buckets.find((each) => each.bucket.startsWith("dynamodb.") && !each.table)?.bucket;
+  const writes = JSON.stringify({ writes: [{ bucket, key: "a", sort: "-", delete: true }] });
+  for (const [method, path, body = null] of [
+    ["PUT", `buckets/${bucket}/keys/a?sort=-`, "{}"],
+    ["DELETE", `buckets/${catalog}/keys/tables?sort=Orders`],
+    ["DELETE", `buckets/${bucket}/partitions/a`],
+    ["POST", "batch", writes],
+    ["POST", "transaction", writes],
+    ["PUT", `indexes/${bucket}/mine?fields=a`],
+    ["PUT", `settings/${bucket}?ttl=1s`],
+    ["DELETE", `buckets/${catalog}`],
+  ] as [string, string, string?][]) {
+    const response = await fetch(`${url}/v1/${path}`, {
+      method,
+      body,
+      headers: { "content-type": "application/json" },
+    });
+    assert.match(`${response.status} ${await response.text()}`, /^409 .*DynamoDB/, path);
+  }
+  assert.equal((await run("bucket", "drop", bucket, "--yes")).code, 0);
+  assert.deepEqual((await db.ok("ListTables")).TableNames, ["dynamodb"]);
+  assert.match(await db.result("GetItem", { TableName, Key }), /^ResourceNotFound/);
+});
+
+test("a token comes as the session token or the access key id, and its roles name tables", async (context) => {
+  const { file, tokens } = writeTokens(folderFor(context), {
+    ops: ["admin"],
+    reader: ["read:Orders"],
+    writer: ["write"],
+  });
+  const { url } = await nodeFor(context, `security: { tokensFile: ${file} }`);
+  const ops = new RawDynamo(url, signedBy(tokens.ops as string));
+  const [reader, writer] = [tokens.reader, tokens.writer].map(
+    (token = "") => new RawDynamo(url, { ...signedBy("any"), "x-amz-security-token": token }),
+  ) as [RawDynamo, RawDynamo];
+  assert.match(await new RawDynamo(url).result("ListTables"), /^UnrecognizedClient.*AWS_SESSION_TOKEN/);
+  assert.match(
+    await new RawDynamo(url, signedBy("murmur_x")).result("ListTables"),
+    /^UnrecognizedClient.*no such token/,
+  );
+  assert.match(await writer.result("CreateTable", tableNamed(TableName)), /^AccessDenied.*admin:Orders/);
+  assert.match((await ops.ok("CreateTable", tableNamed(TableName))).TableDescription.TableArn, /:eu-west-1:/);
+  await ops.ok("CreateTable", tableNamed("Secrets"));
+  await writer.ok("DescribeTable", { TableName });
+  await writer.ok("PutItem", { TableName, Item: Key });
+  assert.deepEqual(await reader.ok("GetItem", { TableName, Key }), { Item: Key });
+  assert.deepEqual(await reader.ok("ListTables"), { TableNames: [TableName] });
+  assert.match(await reader.result("DeleteItem", { TableName, Key }), /^AccessDenied.*write:Orders/);
+  for (const operation of ["DescribeTable", "Scan"]) {
+    assert.match(await reader.result(operation, { TableName: "Secrets" }), /^AccessDenied/);
+  }
+  for (const { bucket, table } of await bucketsAt(url, { authorization: `Bearer ${tokens.ops}` })) {
+    const headers = { authorization: `Bearer ${tokens.reader}` };
+    const { status } = await fetch(`${url}/v1/buckets/${bucket}/keys`, { headers });
+    assert.equal(status, table === TableName ? 200 : 403);
+  }
+});
+
+test("while requests need no token, other credentials count as none", async (context) => {
+  const edge = await startEdge({ tokens: [], security: { anonymous: true } });
+  context.after(() => edge.stop());
+  await new RawDynamo(`http://127.0.0.1:${edge.server.port}`, signedBy("dummy")).ok("DescribeLimits");
+});
+
+test("the memory of retries forgets failures, old answers, and what exceeds its bytes", async () => {
+  const retries = new Retries();
+  const ask = (key: string, answer: string) => retries.once(key, async () => answer);
+  await assert.rejects(retries.once("a", () => Promise.reject(new Error("failed"))));
+  await ask("a", "first");
+  retries.age(60_000);
+  assert.equal(await ask("a", "second"), "first");
+  retries.age(60_000);
+  assert.equal(await ask("a", "third"), "third");
+  for (let index = 0; index < 10; index++) await ask(String(index), "x".repeat(2 ** 20));
+  assert.equal(await ask("a", "fourth"), "fourth");
+});

@@ -1,0 +1,140 @@
+/** The life of tables and their upkeep, on three simulated nodes. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { RequestCall } from "../../../src/server/dynamodb/call.js";
+import { itemOperations } from "../../../src/server/dynamodb/items/operations.js";
+import type { Input, Operation } from "../../../src/server/dynamodb/operation.js";
+import { validate } from "../../../src/server/dynamodb/shapes.js";
+import { TableCache } from "../../../src/server/dynamodb/tables/cache.js";
+import { Catalog } from "../../../src/server/dynamodb/tables/catalog.js";
+import { created, withTimeToLive } from "../../../src/server/dynamodb/tables/changes.js";
+import { Lifecycle } from "../../../src/server/dynamodb/tables/lifecycle.js";
+import { isSettled, localState } from "../../../src/server/dynamodb/tables/logged.js";
+import { CREATE_TABLE } from "../../../src/server/dynamodb/tables/requests.js";
+import { Sizes } from "../../../src/server/dynamodb/tables/sizes.js";
+import { Upkeep } from "../../../src/server/dynamodb/tables/upkeep.js";
+import type { ReportSource } from "../../../src/server/http/reports/report-source.js";
+import { Edge, type ReadableMeter } from "../../../src/server/http/server/edge.js";
+import type { HttpRequest } from "../../../src/server/http/server/http-call.js";
+import { SimMeter } from "../../../src/sim/meter.js";
+import { SimCluster } from "../../../src/sim/sim-cluster.js";
+import { Deadline } from "../../eventually.js";
+import { tableNamed, WITH_INDEX } from "./tables-harness.js";
+
+const NOW = 1_800_000_000;
+const TableName = "Orders";
+/** With turns of this length it is always the turn of the first node. */
+const ENDLESS_MS = Number.MAX_SAFE_INTEGER;
+
+const definitionOf = (name: string, more = {}) => created(validate(CREATE_TABLE, tableNamed(name, more)), "here", 0);
+
+function seatAt(cluster: SimCluster, id: string) {
+  const node = cluster.member(id);
+  const reports = { clusterLog: () => node.clusterLog } as ReportSource;
+  const meter = new SimMeter() as unknown as ReadableMeter;
+  const log = { info: () => {}, warn: () => {} };
+  const edge = new Edge(node, reports, node.config, node.config.limits, meter, log, () => NOW * 1000);
+  edge.step = () => node.ring.step;
+  const [cache, operations] = [new TableCache(edge), itemOperations(edge)];
+  const ask = async (name: string, input: Input) => {
+    const output = await (operations[name] as Operation)(input, new RequestCall(edge, {} as HttpRequest, 0, cache));
+    return typeof output === "string" || output instanceof Buffer ? JSON.parse(String(output)) : output;
+  };
+  return { edge, ask, tables: new Lifecycle(edge), catalog: () => Catalog.known(edge) as Catalog };
+}
+type Seat = ReturnType<typeof seatAt>;
+
+/** A test during which simulated time passes whenever it waits. */
+function simulated(name: string, body: (seats: [Seat, Seat, Seat], cluster: SimCluster) => Promise<void>): void {
+  test(name, async () => {
+    const cluster = new SimCluster({ seed: 1, nodes: 3, partitions: 2, hasLog: true, newCluster: true });
+    cluster.startAll(3000);
+    const ended = body(cluster.ids.map((id) => seatAt(cluster, id)) as [Seat, Seat, Seat], cluster);
+    for (const deadline = new Deadline(); await Promise.race([ended, nextTurn(true)]); deadline.check()) cluster.run(5);
+  });
+}
+
+simulated(
+  "of concurrent creations of one table one succeeds, and after its deletion no node serves it",
+  async (seats) => {
+    const outcomes = await Promise.allSettled(seats.map(({ tables }) => tables.create(definitionOf(TableName))));
+    const types = outcomes.flatMap((each) => (each.status === "rejected" ? each.reason.type : []));
+    assert.deepEqual(types, ["ResourceInUseException", "ResourceInUseException"]);
+    const [{ edge, tables }] = seats;
+    assert.equal([...edge.config.buckets.values()].filter((each) => each.dynamodb).length, 2);
+    const put = { TableName, Item: { id: { S: "a" } } };
+    for (const { ask } of [...seats, ...seats]) await ask("PutItem", put);
+    await tables.delete(TableName);
+    for (const { ask } of seats) await assert.rejects(ask("PutItem", put), { type: "ResourceNotFoundException" });
+    await tables.create(definitionOf(TableName));
+    for (const { ask } of seats) assert.equal((await ask("Scan", { TableName }).catch(() => ({}))).Count, 0);
+  },
+);
+
+simulated("a change whose node has died is finished by a request, or by the upkeep", async ([n1, n2, n3], cluster) => {
+  await n3.tables.create(definitionOf(TableName));
+  const [asked, left] = [definitionOf("Asked"), definitionOf("Left", WITH_INDEX)];
+  for (const table of [asked, left]) {
+    await n3.catalog().replace(table.name, (await n3.catalog().read(table.name)).version, table);
+  }
+  cluster.crash("n3");
+  cluster.run(10_000);
+  await assert.doesNotReject(n2.ask("PutItem", { TableName: "Asked", Item: { id: { S: "a" } } }));
+  await new Upkeep(n1.edge).run(ENDLESS_MS);
+  assert.ok(isSettled(localState(n2.edge), left));
+  await n2.tables.delete("Left");
+  cluster.crash("n2");
+  cluster.run(10_000);
+  assert.ok((await n1.ask("GetItem", { TableName: "Asked", Key: { id: { S: "a" } } })).Item, "without a majority");
+});
+
+simulated("a node that has read an outdated definition does not undo a later one", async ([n1, n2]) => {
+  const table = definitionOf(TableName);
+  await n1.tables.create(table);
+  const catalog = n1.catalog();
+  await catalog.replace(TableName, (await catalog.read(TableName)).version, withTimeToLive(table, "at", true));
+  let revision: number | undefined;
+  catalog.read = async (name) => {
+    const entry = await n1.catalog().read(name);
+    if (revision === undefined) await n2.tables.change(name, (each) => withTimeToLive(each, "at", false));
+    revision ??= localState(n2.edge).revision;
+    return entry;
+  };
+  await n1.tables.settle(catalog, TableName);
+  assert.equal(localState(n1.edge).revision, revision);
+});
+
+simulated(
+  "time to live deletes the items that are due, unless they are renewed meanwhile",
+  async ([n1, n2], cluster) => {
+    const table = definitionOf(TableName, WITH_INDEX);
+    await n2.tables.create(table);
+    const put = (id: string, time: object) =>
+      n2.ask("PutItem", { TableName, Item: { id: { S: id }, "ends.at": time } });
+    const ids = async () =>
+      (await n2.ask("Scan", { TableName })).Items.map(({ id }: { id: { S: string } }) => id.S).sort();
+    const past = { N: String(NOW - 1.5) };
+    const future = { N: String(NOW + 1) };
+    const kept = { ancient: { N: String(NOW - 6 * 365 * 86_400) }, future, renewed: past, text: { S: past.N } };
+    for (const [id, time] of Object.entries(kept)) await put(id, time);
+    await Promise.all(Array.from({ length: 105 }, (_, index) => put(`due${index}`, past)));
+    const sizes = await new Sizes().of(n2.edge, table);
+    assert.deepEqual([sizes?.get("")?.items, sizes?.get("byColor")?.items], [109, 0]);
+    await n2.tables.change(TableName, (each) => withTimeToLive(each, "ends.at", true));
+    cluster.run(3000);
+    const { node } = n1.edge;
+    const batch = node.batch.bind(node);
+    node.batch = async (request, done) => {
+      if (request.writes.some(({ key }) => Buffer.from(key).toString() === "renewed")) await put("renewed", future);
+      batch(request, done);
+    };
+    const upkeep = new Upkeep(n1.edge);
+    await upkeep.run(ENDLESS_MS);
+    assert.deepEqual(await ids(), Object.keys(kept));
+    await put("future", past);
+    await n2.tables.change(TableName, (each) => withTimeToLive(each, "ends.at", false));
+    await upkeep.run(ENDLESS_MS);
+    assert.deepEqual(await ids(), Object.keys(kept));
+  },
+);
