@@ -278,6 +278,23 @@ test("each phase of a change is covered, and a former owner brings nothing back"
   assert.equal(await backups.values("users"), "a=1");
 });
 
+test("a node that joined later does not count once the cluster has been set back", async () => {
+  const backups = new Backups();
+  const layout = layoutOf(["n1", "n2", "n3"], 3, MIRRORED.topology.old);
+  const grown = after(MIRRORED, { kind: "plan", layout, dead: [] }, NEXT, NEXT, NEXT, NEXT, NEXT);
+  backups.add(grown, { n3: [stored("users/a", 2, put("undone"))] });
+  backups.add(MIRRORED, { n1: [stored("users/a", 1, put("1"))], n2: [] });
+  assert.equal(await backups.values("users"), "a=1");
+});
+
+test("a record with damage in the name of its bucket does not pass for another bucket's", async () => {
+  const backups = new Backups();
+  const time = backups.add(SPLIT, { n1: [], n2: [] });
+  const { value } = stored("users/a", 1, put("1"), partitionOf("n1"));
+  backups.overwrite(time, "n1", { key: rowOf("usess/a", partitionOf("n1")), value });
+  assert.match(await backups.failure("users"), /is damaged in each/);
+});
+
 test("damage of all replicas ends the export, which resumes within a row that has cleared cells", async () => {
   const backups = new Backups();
   const mark = new ClearMark([{ from: utf8("b"), to: utf8("e"), stamp: stampAt(5) }]);

@@ -3,19 +3,12 @@
  */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import {
-  type Backup,
-  backupAt,
-  backupsIn,
-  filesOf,
-  isUpTo,
-  type NodeBackup,
-} from "../../server/storage/backup-folder.js";
+import { type Backup, backupsIn, filesOf, isUpTo, type NodeBackup } from "../../server/storage/backup-folder.js";
 import type { Coverage } from "../../server/storage/merged-backup/coverage.js";
 import { OpenPart } from "../../server/storage/merged-backup/part.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
 import { commandLine, counted, grouped, say, shellWord } from "../output/terminal.js";
-import { nodesIn, partitionsText } from "../stores/backup-fit.js";
+import { partitionsText, restoredMembers } from "../stores/backup-fit.js";
 
 /** The most groups of owners that a message lists. */
 const GROUPS_NAMED_MAX = 10;
@@ -36,20 +29,35 @@ export function backupsUpTo(dir: string, at: string | undefined): Backup[] {
   throw new CommandFailure(EXIT.failure, `${dir} has no backup${rest}`);
 }
 
-/** Opens the newest part of each node. One that cannot be read is left out, since the others may cover its partitions. */
+/**
+ * Opens the newest part of each node, going back until all members have one. Older parts are those of former members, and
+ * after a restore they may even have a later cluster log, which was given up.
+ */
 export function openParts(dir: string, backups: readonly Backup[]): OpenPart[] {
-  return nodesIn(backups).flatMap((node) => {
-    const { time, nodes } = backupAt(backups, node, undefined) as Backup;
-    const backup = nodes[node] as NodeBackup;
-    const name = `the backup ${time} of ${node}`;
-    if (backup.damaged > 0) say(`warning: ${name} lacks ${counted(backup.damaged, "damaged record")} of its store`);
-    try {
-      return new OpenPart(node, time, filesOf(dir, node, backup));
-    } catch (error) {
-      say(`warning: ${name} is left out: ${(error as Error).message}`);
-      return [];
+  const parts: OpenPart[] = [];
+  const tried = new Set<string>();
+  for (const { time, nodes } of backups.toReversed()) {
+    for (const [node, backup] of Object.entries(nodes)) {
+      const part = tried.has(node) ? undefined : openPart(dir, node, time, backup);
+      if (part !== undefined) parts.push(part);
+      tried.add(node);
     }
-  });
+    const members = restoredMembers(parts.map(({ part }) => part));
+    if (members.length > 0 && members.every((node) => tried.has(node))) break;
+  }
+  return parts;
+}
+
+/** A part that cannot be read is left out, since the others may cover its partitions. */
+function openPart(dir: string, node: string, time: string, backup: NodeBackup): OpenPart | undefined {
+  const name = `the backup ${time} of ${node}`;
+  if (backup.damaged > 0) say(`warning: ${name} lacks ${counted(backup.damaged, "damaged record")} of its store`);
+  try {
+    return new OpenPart(node, time, filesOf(dir, node, backup));
+  } catch (error) {
+    say(`warning: ${name} is left out: ${(error as Error).message}`);
+    return undefined;
+  }
 }
 
 /** The times of the members' parts, each with its nodes, the oldest first. */

@@ -49,6 +49,7 @@ const AGREEMENTS: Place = {
 export class OpenPart {
   readonly part: Part;
   readonly buckets: readonly StoredBucket[];
+  private readonly names: ReadonlySet<string>;
   private readonly ready: readonly Uint8Array[];
   private readonly chain: OpenChain;
   private readonly hintTargets: NodeId[] = [];
@@ -56,6 +57,7 @@ export class OpenPart {
   constructor(node: NodeId, time: string, files: readonly string[]) {
     this.part = readPart(node, time, files);
     this.buckets = withBackup(files, storedBuckets);
+    this.names = new Set(this.buckets.map(({ bucket }) => bucket));
     this.ready = withBackup(files, lastReadyIn);
     this.chain = new OpenChain(files);
     try {
@@ -100,10 +102,12 @@ export class OpenPart {
     try {
       for (const { key, value } of this.chain.records(keyOf(span.from), keyOf(span.to))) {
         const row = rowOf(key);
-        if (bucketOfRow(row) !== span.bucket) continue;
+        const bucket = bucketOfRow(row);
+        // A name that the store has not noted may be the wanted one with a flipped bit, so its record is checked too.
+        if (bucket !== span.bucket && this.names.has(bucket)) continue;
         try {
           const state = stateOf(key, value);
-          if (state !== undefined) yield { row, state };
+          if (state !== undefined && bucket === span.bucket) yield { row, state };
         } catch (error) {
           noteDamage(error);
         }
