@@ -1,7 +1,9 @@
 /** The promises to users of earlier releases: their nodes work beside ours, their data open, their clients go on. */
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, promisify } from "node:util";
 import fc from "fast-check";
 import { MurmurClient } from "../../../src/client/client.js";
 import * as codec from "../../../src/core/rpc/codec.js";
@@ -10,14 +12,26 @@ import type * as clusterFile from "../../../src/server/cluster-file/cluster-file
 import type { ClusterTop } from "../../../src/server/http/reports/survey-reports.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 import * as bytes from "../../../src/util/bytes.js";
-import { murmur } from "../../cli/harness.js";
+import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { bucketsOf, Program } from "./program.js";
-import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
+import { fileOf, moduleOf, packageOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
 
 /** How many rounds each program makes, at least, in each state of the cluster. */
 const ROUNDS = 3;
+
+async function assertBackupExports(release: Release, file: string, { rounds }: Program): Promise<void> {
+  const lines: Record<string, number> = { users: rounds, timelines: rounds, sessions: 0, visits: 1, accounts: 1 };
+  const backups = join(temporaryFolder(), "backups");
+  const main = join(packageOf(release), "dist", "src", "cli", "main.js");
+  await promisify(execFile)(process.execPath, [main, "backup", backups, "--config", file]);
+  for (const [bucket, count] of Object.entries(lines)) {
+    const { code, stdout, stderr } = await murmur(["export", `single-${bucket}`, "--from-backup", backups]);
+    assert.equal(code, 0, stderr);
+    assert.equal(stdout.split("\n").length - 1, count, bucket);
+  }
+}
 
 /** Starts three nodes of a release, and three programs. */
 async function startOld(context: TestContext, release: Release) {
@@ -119,6 +133,8 @@ for (const release of RELEASES) {
       const programs = [...working, single];
       const { launch } = nodes[2] as TestNode;
       await underLoad(programs);
+      // The first release with backups has no cluster log that could define a bucket.
+      if (release.hasAgreement && !release.hasLog) await assertBackupExports(release, cluster.file, single);
       for (const node of nodes) {
         // One node leaves its files as a crash does.
         await underLoad(working, () => (node.id === "n2" ? cluster.kill(node.id) : cluster.drain(node.id)));
