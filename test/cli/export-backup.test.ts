@@ -318,3 +318,21 @@ test("damage of all replicas ends the export, which resumes within a row that ha
   assert.match((await backups.run("jobs", ...resume, "--at", time)).stderr, /of n1 is damaged in 1 partition \(1\)/);
   assert.equal(inShort(readFileSync(backups.output, "utf8")), all);
 });
+
+test("a name means the generation of the backup's time, although dropped rows are still there", async () => {
+  const backups = new Backups();
+  const old = stored("users/a", 1, put("old"));
+  const before = backups.add(MIRRORED, { n1: [old], n2: [] });
+  const drops = { generations: new Map(["users", "ledger"].map((name) => [name, { step: 2 }])), closed: new Map() };
+  const first = rowOf("ledger/x");
+  backups.add(
+    { ...MIRRORED, topology: { ...MIRRORED.topology, step: 2, drops } },
+    {
+      n1: [old, stored("users#2/b", 1, put("new"))],
+      n2: [locked(rowOf("bank/a"), 5, first), ownRecord(first, agreedState(5, "new"))],
+    },
+  );
+  assert.equal(await backups.values("users"), "b=new");
+  assert.equal(await backups.values("users", "--at", before), "a=old");
+  assert.equal(await backups.values("bank"), "a=old");
+});
