@@ -86,6 +86,7 @@ test("bad values are refused at any depth", () => {
     [{ NS: ["1", "1.0"] }, /duplicates/],
     [{ BS: ["YQ==", "YR=="] }, /duplicates/],
     [{ M: { a: { SS: [] } } }, /may not be empty/],
+    [{ NS: Array(500_000).fill("not looked at") }, /Item size/],
     [nested(33), /Nesting Levels/],
     [nested(20_000), /Nesting Levels/],
   ];

@@ -7,6 +7,7 @@ import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./
 import { DEAD_VALUE_MUTANTS } from "./dead-value-mutants.js";
 import { DIRECTORY_MUTANTS } from "./directory-mutants.js";
 import { EXPIRY_MUTANTS } from "./expiry-mutants.js";
+import { EXPRESSION_MUTANTS } from "./expression-mutants.js";
 import { FEED_MUTANTS } from "./feed-mutants.js";
 import { HOLD_MUTANTS } from "./hold-mutants.js";
 import { DIRECTED_INDEX_MUTANTS, INDEX_MUTANTS } from "./index-mutants.js";
@@ -53,6 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...VALIDATION_MUTANTS,
   ...AGREEMENT_MUTANTS,
   ...EXPIRY_MUTANTS,
+  ...EXPRESSION_MUTANTS,
   ...HOLD_MUTANTS,
   ...SLOW_MUTANTS,
   ...BACKUP_EXPORT_MUTANTS,

@@ -3,6 +3,7 @@
  */
 import { type DynamoError, excerpt, invalid, invalidParameter, malformed } from "../errors.js";
 import { normalNumber } from "./number.js";
+import { ITEM_BYTES_MAX } from "./size.js";
 import { type AttributeValue, type Item, setOwn, VALUE_TYPES, type ValueType } from "./value.js";
 
 /** An attribute of the item itself lies at level 1. */
@@ -108,6 +109,8 @@ function booleanOf(json: unknown): boolean {
 
 function listOf(json: unknown): unknown[] {
   if (!Array.isArray(json)) throw malformed("The values of L, SS, NS and BS must be lists");
+  // No item has room for so many elements, and checking them all would take seconds.
+  if (json.length > ITEM_BYTES_MAX) throw invalid("Item size has exceeded the maximum allowed size");
   return json;
 }
 
