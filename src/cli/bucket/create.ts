@@ -1,6 +1,7 @@
 /**
  * `murmur bucket create`: adds a bucket through the cluster log, while the cluster runs.
  */
+import { CHANGEABLE } from "../../core/config/bucket-overrides.js";
 import type { CreatedBucket } from "../../server/http/reports/layout-reports.js";
 import { checkBucket } from "../arguments.js";
 import { openClusterLog } from "../cluster-log/requests.js";
@@ -8,7 +9,7 @@ import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
 
-const SETTINGS = ["type", "cells", "writes", "replication", "read", "write", "ttl", "coalesce"] as const;
+const SETTINGS = ["type", "cells", "writes", "replication", "coalesce", ...CHANGEABLE] as const;
 
 type BucketOptions = ClusterOptions &
   Partial<Record<(typeof SETTINGS)[number], string>> & { readonly clientStamps?: boolean; readonly feed?: boolean };

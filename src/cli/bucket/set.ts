@@ -1,14 +1,19 @@
 /**
- * `murmur bucket set`: switches the feed of a bucket on or off, while the cluster runs.
+ * `murmur bucket set`: changes the settings of a bucket, and switches its feed, while the cluster runs.
  */
+import { CHANGEABLE, type Changeable } from "../../core/config/bucket-overrides.js";
+import type { ChangedBucket } from "../../server/http/reports/bucket-reports.js";
 import type { SwitchedFeed } from "../../server/http/reports/layout-reports.js";
 import { openClusterLog } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
+import { originText } from "./list.js";
 
-interface SetOptions extends ClusterOptions {
+interface SetOptions extends ClusterOptions, Partial<Record<Changeable, string>> {
+  /** The words after `--reset`; true if there are none. */
+  readonly reset?: readonly string[] | true;
   /** The word after `--feed`; true if there is none, and false for `--no-feed`. */
   readonly feed?: string | boolean;
 }
@@ -22,19 +27,33 @@ const IS_ON = new Map([
 
 export async function setBucket(given: string, options: SetOptions): Promise<ExitCode> {
   const isOn = IS_ON.get(String(options.feed));
-  if (isOn === undefined) {
-    const others =
-      "other settings of a bucket are changed in cluster.yaml, where it must keep its type and its kind of writes";
-    const mistake =
-      options.feed === undefined
-        ? `give --feed on or --feed off; ${others}`
-        : `--feed takes on or off, not ${JSON.stringify(options.feed)}`;
-    throw new CommandFailure(EXIT.usage, mistake);
+  if (isOn === undefined && options.feed !== undefined) {
+    throw new CommandFailure(EXIT.usage, `--feed takes on or off, not ${JSON.stringify(options.feed)}`);
+  }
+  const reset = options.reset === true ? "all" : options.reset?.join(",").replaceAll("hedge-budget", "hedgeBudget");
+  const query = { ...Object.fromEntries(CHANGEABLE.map((setting) => [setting, options[setting]])), reset };
+  const hasSettings = Object.values(query).some((value) => value !== undefined);
+  if (!hasSettings && isOn === undefined) {
+    const flags = "--read, --write, --hedge, --hedge-budget, --ttl, --reset, --feed on or --feed off";
+    throw new CommandFailure(EXIT.usage, `give ${flags}; other settings of a bucket are changed in cluster.yaml`);
   }
   const name = await bucketNamed(given, options);
   const ask = await openClusterLog(options);
-  const report = await ask<SwitchedFeed>(isOn ? "PUT" : "DELETE", `/v1/feeds/${name}`);
-  if (options.json) printJson(report);
-  else say(`the feed of ${name} is ${isOn ? "on" : "off"} ${report.changed ? "now" : "already"}`);
+  const set = hasSettings ? await ask<ChangedBucket>("PUT", `/v1/settings/${name}`, query) : undefined;
+  const isNamed = (setting: Changeable) =>
+    options[setting] !== undefined || reset === "all" || reset?.split(",").includes(setting);
+  if (set !== undefined && !options.json) saySettings(set, CHANGEABLE.filter(isNamed));
+  const feed = isOn === undefined ? undefined : await ask<SwitchedFeed>(isOn ? "PUT" : "DELETE", `/v1/feeds/${name}`);
+  if (options.json) printJson({ ...set, ...feed, changed: Boolean(set?.changed || feed?.changed) });
+  else if (feed !== undefined) say(`the feed of ${name} is ${isOn ? "on" : "off"} ${feed.changed ? "now" : "already"}`);
   return EXIT.ok;
+}
+
+function saySettings({ bucket, settings, changed }: ChangedBucket, names: readonly Changeable[]): void {
+  for (const name of names) {
+    const setting = settings[name];
+    if (setting !== undefined)
+      say(`${bucket} has ${name} ${setting.value} ${changed ? "now" : "already"} (${originText(setting)})`);
+  }
+  if (changed && names.includes("ttl")) say("a ttl is for later writes: stored values keep the expiry that they have");
 }

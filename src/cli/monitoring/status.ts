@@ -3,12 +3,14 @@
  * only they know: their versions, disks, certificates, hints and settings.
  */
 
+import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-copies.js";
 import type { ClusterStatus, NodeStatus, RingStatus } from "../../server/http/reports/reports.js";
 import type { SettingsReport } from "../../server/http/reports/settings-reports.js";
 import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/http/verdict.js";
 import { authority } from "../../util/network.js";
+import { durationText } from "../../util/text.js";
 import {
   ANSWER_TIMEOUT_MS,
   askJson,
@@ -93,11 +95,33 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   for (const warning of nodes.flatMap((node) => warningsOf(node, cluster.self))) print(paint("yellow", warning));
   for (const line of differencesOf(cluster)) print(paint("yellow", line));
   for (const edit of edits) print(paint("yellow", visible(editText(edit))));
-  const buckets = cluster.buckets.map(({ bucket, type, writes, replication }) => {
-    return [bucket, writes === undefined ? type : `${type}, ${writes}`, replicaCountsText(replication)];
-  });
-  if (buckets.length > 0) print(`\n${table([["bucket", "type", "replication"], ...buckets])}`);
+  printBuckets(cluster, started);
   return exitCode;
+}
+
+function printBuckets({ self, buckets }: ClusterStatus, started: readonly SettingsReport[]): void {
+  if (buckets.length === 0) return;
+  const hasTtl = buckets.some(({ ttlMs }) => ttlMs !== undefined);
+  const rows = buckets.map(({ bucket, type, writes, replication, ttlMs }) => [
+    bucket,
+    writes === undefined ? type : `${type}, ${writes}`,
+    replicaCountsText(replication),
+    ...(hasTtl ? [ttlMs === undefined ? NO_TTL : durationText(ttlMs)] : []),
+  ]);
+  print(`\n${table([["bucket", "type", "replication", ...(hasTtl ? ["ttl"] : [])], ...rows])}`);
+  const inFile = started.find(({ node }) => node === self)?.file.buckets ?? {};
+  for (const { bucket, overrides } of buckets) {
+    if (overrides === undefined) continue;
+    const hidden = Object.hasOwn(inFile, bucket) ? "the cluster file" : "its first settings";
+    const texts = overrides.map(({ setting, value, insteadOf }) => `${setting} ${value} instead of ${insteadOf}`);
+    print(
+      visible(
+        asTyped(
+          `${bucket} overrides ${hidden}: ${texts.join(", ")}; \`murmur bucket set ${bucket} --reset\` ends that`,
+        ),
+      ),
+    );
+  }
 }
 
 /**

@@ -58,3 +58,17 @@ export function settingText(values: BucketOverrides, name: Changeable): string {
   if (typeof value === "object") return hedgePolicyText(value);
   return name === "ttl" ? durationText(value as number) : String(value);
 }
+
+/** The overrides that a bucket obeys, each with the value that it hides. */
+export function overrideTexts(
+  { withoutOverrides: base }: BucketConfig,
+  overrides: BucketOverrides | undefined,
+): { setting: Changeable; value: string; insteadOf: string }[] {
+  if (base === undefined) return [];
+  const obeyed = fittingOverrides(base, overrides);
+  return CHANGEABLE.filter((setting) => setting in obeyed).map((setting) => ({
+    setting,
+    value: settingText(obeyed, setting),
+    insteadOf: settingText(changeableOf(base), setting),
+  }));
+}

@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { stringify } from "yaml";
 import type { BucketConfig } from "../../core/config/cluster.js";
+import { hedgePolicyText } from "../../core/config/hedge-policy.js";
 import { durationText } from "../../util/text.js";
 
 /**
@@ -13,12 +14,14 @@ import { durationText } from "../../util/text.js";
 export function declarationOf(name: string, bucket: BucketConfig, defaults: BucketConfig): string {
   const { type, cells, isAgreed, replication, consistency, ttlMs, coalesceMs, clientStamps, inherits } = bucket;
   const levels = (["read", "write"] as const).filter((use) => !isAgreed && !inherits?.includes(use));
+  const after = hedgePolicyText(bucket.hedge.after);
   const fields = {
     type,
     cells,
     writes: isAgreed ? "agreed" : undefined,
     replication: isDeepStrictEqual(replication, defaults.replication) ? undefined : replication,
     consistency: levels.length === 0 ? undefined : Object.fromEntries(levels.map((use) => [use, consistency[use]])),
+    hedge: inherits?.includes("hedge") ? undefined : { after, budgetPercent: bucket.hedge.budgetPercent },
     ttl: ttlMs === undefined ? undefined : durationText(ttlMs),
     coalesce: coalesceMs === undefined ? undefined : durationText(coalesceMs),
     clientStamps: clientStamps || undefined,

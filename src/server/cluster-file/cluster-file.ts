@@ -406,18 +406,28 @@ function filledIn(cluster: ClusterShape, secret: Uint8Array | undefined, path: s
     ...(shape?.feed === undefined ? {} : { feed: shape.feed }),
     ...(shape?.indexes === undefined ? {} : { indexes: shape.indexes }),
   });
+  const declared = Object.entries(bucketsOf(cluster));
   return {
     cluster: cluster.cluster,
     partitions: cluster.partitions ?? DEFAULT_PARTITIONS,
     data: resolve(homeOf(dirname(path)), "data"),
     durability: cluster.durability ?? "group",
     nodes: cluster.nodes.map(nodeConfig),
-    buckets: new Map(Object.entries(bucketsOf(cluster)).map(([name, shape]) => [name, bucket(shape)])),
+    buckets: new Map(declared.map(([name, shape]) => [name, bucket(shape)])),
     defaults: bucket(cluster.defaults),
     limits: { ...DEFAULT_LIMITS, ...cluster.limits } as Limits,
     security: securityOf(cluster.security, secret, dirname(path)),
     ...(cluster.redis ? { redis: redisOf(cluster.redis) } : {}),
+    ...(declared.length > 0 ? { writtenKeys: new Map(declared.map(([name, shape]) => [name, keysIn(shape)])) } : {}),
   };
+}
+
+/** The keys of a map, and those of the maps in it, such as `consistency` and `consistency.read`. */
+function keysIn(shape: object | null | undefined): string[] {
+  return Object.entries(shape ?? {}).flatMap(([key, value]) => [
+    key,
+    ...(typeof value === "object" ? Object.keys(value ?? {}).map((inner) => `${key}.${inner}`) : []),
+  ]);
 }
 
 /** The buckets of the file. Exact keys bring their bucket with them, unless the file declares it with more settings. */

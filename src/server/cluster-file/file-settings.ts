@@ -82,11 +82,13 @@ export function frozenBuckets(live: ClusterConfig, inFile: ClusterConfig["bucket
   return [...live.buckets].flatMap(([bucket, settings]) => {
     if (inFile.has(bucket) || settings.inherits !== undefined) return [];
     const own = fieldsOf(settings);
+    // What an operator has set since then is chosen.
+    const created = fieldsOf(settings.withoutOverrides ?? settings);
     const differences = INHERITED.filter((key) => !(settings.isAgreed && key.startsWith("consistency")))
-      .filter((key) => own.get(key) !== defaults.get(key))
+      .filter((key) => own.get(key) !== defaults.get(key) && own.get(key) === created.get(key))
       .map((key) => `${key} ${own.get(key)} (the cluster has ${defaults.get(key)})`);
     if (differences.length === 0) return [];
-    const following: BucketConfig = { ...settings, inherits: ["read", "write"] };
+    const following: BucketConfig = { ...settings, inherits: ["read", "write", "hedge"] };
     return { bucket, differences, declaration: declarationOf(bucket, following, live.defaults) };
   });
 }

@@ -5,7 +5,7 @@
  * Running nodes of 0.2.0 load a copy of this file from another folder (build.mjs), so it imports code only from its
  * neighbours.
  */
-import type { BucketConfig, ClusterConfig, Consistency } from "../../core/config/cluster.js";
+import type { BucketConfig, ClusterConfig, Consistency, Hedge } from "../../core/config/cluster.js";
 import type { LayoutMember } from "../../core/ring/layout.js";
 import { parseClusterFile } from "./cluster-file.js";
 
@@ -14,7 +14,10 @@ import { parseClusterFile } from "./cluster-file.js";
  * cluster file.
  */
 export function newBucket(
-  written: { readonly consistency: Readonly<Record<keyof Consistency, unknown>> },
+  written: {
+    readonly consistency: Readonly<Record<keyof Consistency, unknown>>;
+    readonly hedge?: Readonly<Record<keyof Hedge, unknown>>;
+  },
   { defaults, limits }: Pick<ClusterConfig, "defaults" | "limits">,
   members: readonly LayoutMember[],
 ): BucketConfig | string {
@@ -35,7 +38,10 @@ export function newBucket(
     const levels = (["read", "write"] as const).filter(
       (use) => !bucket.isAgreed && written.consistency[use] === undefined,
     );
-    return { ...bucket, hedge: defaults.hedge, inherits: [...levels, "hedge"] };
+    const parts = (["after", "budgetPercent"] as const).filter((part) => written.hedge?.[part] === undefined);
+    const hedge = { ...bucket.hedge, ...Object.fromEntries(parts.map((part) => [part, defaults.hedge[part]])) };
+    const ofHedge = parts.length === 2 ? (["hedge"] as const) : parts.map((part) => `hedge.${part}` as const);
+    return { ...bucket, hedge, inherits: [...levels, ...ofHedge] };
   }
   const sentences = read.map(({ key, sentence }) => `${key.replace("buckets.bucket.", "")}: ${sentence}`);
   return sentences.join("; ").replaceAll("remove the line", "leave it out");

@@ -1,6 +1,7 @@
 /**
  * The parameters of the routes that change the cluster.
  */
+import { type Changeable, NO_TTL } from "../../../core/config/bucket-overrides.js";
 import type { Replication } from "../../../core/config/cluster.js";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
 import { NAME_SCHEMA } from "../openapi/schemas.js";
@@ -87,4 +88,25 @@ export const REPLICATION: Parameter<Replication | undefined> = {
 /** A setting of a bucket. The rules of the cluster file check it. */
 export function setting(description: string): Parameter<string | undefined> {
   return { description, schema: { type: "string" }, parse: ([text]) => text };
+}
+
+/** The parameters for the settings of a bucket that can also be changed later. */
+export const CHANGEABLE_SETTINGS = {
+  read: setting("The default consistency level of reads."),
+  write: setting("The default consistency level of writes."),
+  hedge: setting("When a slow read goes to one more replica, such as p95 or never."),
+  hedgeBudget: setting("The most additional reads, in percent of all reads."),
+  ttl: setting(`How long values live, or ${NO_TTL}.`),
+} satisfies Record<Changeable, unknown>;
+
+export type GivenSettings = Readonly<Record<Changeable, string | undefined>>;
+
+/** The values of these parameters as a cluster file would have them. */
+export function asInFile({ read, write, hedge, hedgeBudget, ttl }: GivenSettings) {
+  const typed = (text: string | undefined) => (/^\d{1,9}(\.\d+)?$/.test(text ?? "") ? Number(text) : text);
+  return {
+    consistency: { read: typed(read), write: typed(write) },
+    hedge: { after: hedge, budgetPercent: typed(hedgeBudget?.replace(/ ?%$/, "")) },
+    ttl: ttl === NO_TTL ? undefined : ttl,
+  };
 }

@@ -40,6 +40,16 @@ export const BUCKET_FIELDS = {
   placement: count("Its index among the placements of /v1/ring.").optional(),
   consistency: report("Levels", { read: LEVEL, write: LEVEL }).optional(),
   hedge: text("The policy of its hedged reads, such as p95.").optional(),
+  overrides: z
+    .array(
+      report("Override", {
+        setting: text("Such as read or ttl."),
+        value: text("The value in effect."),
+        insteadOf: text("The value of the cluster file, or of the bucket's creation."),
+      }),
+    )
+    .describe("The settings that `murmur bucket set` has changed. Left out if there are none.")
+    .optional(),
   feed: flag("True if it has a feed of changes. Left out otherwise.").optional(),
   indexes: z
     .array(report("IndexDefinition", { name: text("Its name."), fields: texts("Its fields.") }))

@@ -5,15 +5,16 @@ import { isDeepStrictEqual } from "node:util";
 import type { ClusterLogApi, ProposalOutcome } from "../../../core/cluster-log/log-api.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
+import { CHANGEABLE, changeableOf, settingText } from "../../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import { replicationText } from "../../../core/ring/ring.js";
 import { declarationOf } from "../../cluster-file/bucket-declaration.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
 import { featuresIn } from "../layout/altering.js";
 import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
-import { clusterLogOf, conflict, decide, operatorOf, problemOfOutcome } from "../layout/deciding.js";
+import { clusterLogOf, conflict, decideForAll, operatorOf, problemOfOutcome } from "../layout/deciding.js";
 import { entriesOf } from "../layout/history.js";
-import { BUCKET_NAME, REPLICATION, setting } from "../layout/parameters.js";
+import { asInFile, BUCKET_NAME, CHANGEABLE_SETTINGS, REPLICATION, setting } from "../layout/parameters.js";
 import { badRequest, Problem } from "../problem.js";
 import { CLUSTER_LOG, type ClusterLogReport, CREATED_BUCKET } from "../reports/layout-reports.js";
 import { switchFeed } from "./feeds.js";
@@ -55,6 +56,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     role: "admin",
     name: "createBucket",
     summary: "Creates a bucket. The parameters are the settings of a bucket in cluster.yaml.",
+    description: "In the levels and the hedging that are not given, the bucket follows the cluster.",
     subject: "a bucket",
     parameters: {
       name: BUCKET_NAME,
@@ -62,9 +64,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
       cells: setting("The type of the cells, in a row bucket."),
       writes: setting("agreed: the replicas decide each write by consensus, so the bucket is linearizable."),
       replication: REPLICATION,
-      read: setting("The default consistency level of reads. Without it, the bucket follows the cluster's."),
-      write: setting("The default consistency level of writes. Without it, the bucket follows the cluster's."),
-      ttl: setting("How long values live."),
+      ...CHANGEABLE_SETTINGS,
       coalesce: setting("How long increments of counters wait for others."),
       clientStamps: flagParameter("clientStamps", "true: clients may set the timestamps of their writes."),
       feed: flagParameter("feed", "true: the bucket has a feed of its changes."),
@@ -72,16 +72,15 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     answer: { schema: CREATED_BUCKET, description: "It is there." },
     problems: ["bad-request", "forbidden", "conflict", "unavailable"],
     async handle(call) {
-      const { name, read, write, feed, ...others } = call.query;
+      const { name, read, write, hedge, hedgeBudget, ttl, feed, ...others } = call.query;
+      const written = { ...others, ...asInFile({ read, write, hedge, hedgeBudget, ttl }) };
       const refusal = feed ? call.edge.reports.clusterLog()?.alterRefusal : undefined;
       if (refusal !== undefined) return conflict(refusal);
       const tooEarly =
-        others.writes === "agreed" && others.ttl !== undefined ? call.edge.node.expiryRefusal() : undefined;
+        others.writes === "agreed" && written.ttl !== undefined ? call.edge.node.expiryRefusal() : undefined;
       if (tooEarly !== undefined) return conflict(tooEarly);
-      const [readLevel, writeLevel] = [read, write].map((level) => (/^\d+$/.test(level ?? "") ? Number(level) : level));
-      const written = { ...others, consistency: { read: readLevel, write: writeLevel } };
       let created = false;
-      const view = await decide(call, (view) => {
+      const view = await decideForAll(call, (view) => {
         const rules = { defaults: settingsOf(view, ""), limits: call.edge.limits };
         const settings = newBucket(written, rules, view.state.topology.old.members);
         const command = typeof settings === "string" ? badRequest(settings) : creation(view, name, settings);
@@ -131,12 +130,33 @@ function creation(view: ClusterView, name: string, settings: BucketConfig): Comm
     return conflict(`${subject}, with the replication ${was}: \`${command}\` changes that`);
   }
   if (!isKnown) return { kind: "bucket", name, settings };
-  const differing = (["consistency", "ttlMs", "clientStamps", "coalesceMs"] as const).filter(
-    (field) => !isDeepStrictEqual(present[field], settings[field]),
-  );
-  if (differing.length === 0) return undefined;
+  // A program that creates its buckets at each start must not fail because an operator has changed one since.
+  const differing = differences(present, settings);
+  if (differing.length === 0 || differences(present.withoutOverrides ?? present, settings).length === 0)
+    return undefined;
   const names = differing.join(", ").replaceAll("Ms", "");
+  if (!differing.includes("clientStamps") && !differing.includes("coalesceMs")) {
+    return conflict(
+      `${subject}, and differs in ${names}: \`murmur bucket set ${name} ${flagsFor(present, settings)}\` changes that`,
+    );
+  }
   const line = declarationOf(name, settings, settingsOf(view, ""));
   const remedy = `write \`${line}\` under buckets in cluster.yaml, beside other settings that it has there, and restart one node after the other`;
   return conflict(`${subject}, and differs in ${names}: ${remedy}`);
+}
+
+function differences(present: BucketConfig, wanted: BucketConfig): (keyof BucketConfig)[] {
+  return (["consistency", "hedge", "ttlMs", "clientStamps", "coalesceMs"] as const)
+    .filter((field) => field !== "hedge" || !wanted.inherits?.includes(field))
+    .filter((field) => !isDeepStrictEqual(present[field], wanted[field]));
+}
+
+/** The options of `murmur bucket set` that give a bucket the wanted settings. */
+function flagsFor(present: BucketConfig, wanted: BucketConfig): string {
+  const hedge = wanted.inherits?.includes("hedge") ? present.hedge : wanted.hedge;
+  return CHANGEABLE.flatMap((name) => {
+    const text = settingText(changeableOf({ ...wanted, hedge }), name);
+    if (text === settingText(changeableOf(present), name)) return [];
+    return `--${name === "hedgeBudget" ? "hedge-budget" : name} ${text.includes("(") ? `'${text}'` : text}`;
+  }).join(" ");
 }

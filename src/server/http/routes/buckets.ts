@@ -1,0 +1,130 @@
+/**
+ * The routes that list the buckets, and change their settings while the cluster runs.
+ */
+import { isDeepStrictEqual } from "node:util";
+import {
+  type BucketOverrides,
+  CHANGEABLE,
+  type Changeable,
+  changeableOf,
+  fittingOverrides,
+} from "../../../core/config/bucket-overrides.js";
+import { newBucket } from "../../cluster-file/new-bucket.js";
+import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
+import { bucketReport } from "../layout/bucket-origins.js";
+import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
+import { conflict, decideForAll, localViewOf } from "../layout/deciding.js";
+import { asInFile, CHANGEABLE_SETTINGS, type GivenSettings } from "../layout/parameters.js";
+import { badRequest, Problem } from "../problem.js";
+import { quoted } from "../query.js";
+import { BUCKETS, type BucketsReport, CHANGED_BUCKET, type ChangedBucket } from "../reports/bucket-reports.js";
+import { type Parameter, type Route, type RouteCall, route } from "./route.js";
+
+type Change = GivenSettings & { readonly reset: readonly Changeable[] | "all" };
+
+const NAMES = CHANGEABLE.join(", ");
+
+const RESET: Parameter<Change["reset"]> = {
+  description: `The settings whose overrides end, with commas between them: ${NAMES}; or all.`,
+  schema: { type: "string", examples: ["ttl", "all"] },
+  parse([text]) {
+    if (text === undefined || text === "all") return text ?? [];
+    const names = text.split(",").map((name) => name.trim()) as Changeable[];
+    const unknown = names.find((name) => !CHANGEABLE.includes(name));
+    return unknown === undefined ? names : badRequest(`reset takes ${NAMES} or all, not ${quoted(unknown)}`);
+  },
+};
+
+export const BUCKET_ROUTES: readonly Route[] = [
+  route({
+    method: "GET",
+    path: "/v1/buckets",
+    role: "token",
+    name: "listBuckets",
+    summary: "The buckets that are declared or have held keys, their settings, and where each setting comes from.",
+    answer: { schema: BUCKETS },
+    handle: listBuckets,
+  }),
+  route({
+    method: "PUT",
+    path: "/v1/settings/{bucket}",
+    role: "admin",
+    name: "alterBucket",
+    summary: "Overrides settings of a bucket at all nodes, or resets them. Those that are not named stay as they are.",
+    subject: "a change of a bucket",
+    parameters: { ...CHANGEABLE_SETTINGS, reset: RESET },
+    answer: { schema: CHANGED_BUCKET },
+    problems: ["bad-request", "forbidden", "conflict", "unavailable"],
+    handle: changeBucket,
+  }),
+];
+
+async function listBuckets(call: RouteCall): Promise<BucketsReport> {
+  const { edge } = call;
+  // A small bucket may have no row at this node. Without a cluster log the others cannot be asked.
+  const view = await localViewOf(call);
+  const { self, nodes, buckets, storedBuckets } = edge.reports.cluster();
+  const stored = nodes.map(({ node }) =>
+    node === self ? storedBuckets : view instanceof Problem ? undefined : factsOf(view, node).buckets,
+  );
+  const names = new Set([...buckets.map(({ bucket }) => bucket), ...stored.flatMap((each) => each ?? [])]);
+  const { file } = edge.reports.settings();
+  return {
+    node: self,
+    buckets: [...names].sort().map((name) => bucketReport(edge, file, name)),
+    defaults: bucketReport(edge, file, "").settings,
+    complete: !stored.includes(undefined),
+  };
+}
+
+async function changeBucket(call: RouteCall<Change>): Promise<ChangedBucket | Problem> {
+  const { edge, path, query } = call;
+  const name = path.slice(path.lastIndexOf("/") + 1);
+  if (!isBucketName(name)) return badRequest(BUCKET_NAME_EXPECTED);
+  const given = CHANGEABLE.filter((setting) => query[setting] !== undefined);
+  if (given.length + query.reset.length === 0) return badRequest(`give at least one of ${NAMES} and reset`);
+  const twice = query.reset === "all" ? undefined : query.reset.find((setting) => given.includes(setting));
+  if (twice !== undefined) return badRequest(`${twice} is both set and reset: leave out one of the two`);
+  let changed = false;
+  const view = await decideForAll(call, (before) => {
+    if (!mayExist(before, name)) {
+      return conflict(
+        `there is no bucket ${name}: \`murmur bucket create ${name}\` makes it, and takes the same settings`,
+      );
+    }
+    const overrides = overridesAfter(before, name, query);
+    if (overrides instanceof Problem) return overrides;
+    changed = !isDeepStrictEqual(overrides, before.state.buckets.get(name)?.overrides ?? {});
+    // The log may not have noted yet where a new bucket of the cluster file lies.
+    const placement = edge.reports.cluster().buckets.find(({ bucket }) => bucket === name)?.placement;
+    return changed ? { kind: "override", name, overrides, placement } : undefined;
+  });
+  if (view instanceof Problem) return view;
+  return { node: view.self, ...bucketReport(edge, edge.reports.settings().file, name), changed };
+}
+
+function mayExist(view: ClusterView, bucket: string): boolean {
+  const { state, config, reports } = view;
+  if (config.buckets.has(bucket) || state.buckets.has(bucket) || state.topology.features?.has(bucket)) return true;
+  // A node with very many buckets does not name them.
+  return [...reports.keys()].some((node) => factsOf(view, node).buckets?.includes(bucket) !== false);
+}
+
+/** All overrides of a bucket after a change, whose values must pass the rules of a cluster file. */
+function overridesAfter(view: ClusterView, name: string, change: Change): BucketOverrides | Problem {
+  const { buckets, topology } = view.state;
+  const present = settingsOf(view, name);
+  const { type, cells, isAgreed } = present;
+  const written = { type, cells, writes: isAgreed ? "agreed" : undefined, ...asInFile(change) };
+  // A present level that no longer fits the replication must not keep the operator from correcting it.
+  const defaults = { ...present, consistency: { read: "QUORUM", write: "QUORUM" } } as const;
+  const checked = newBucket(written, { defaults, limits: view.config.limits }, (topology.new ?? topology.old).members);
+  if (typeof checked === "string") return badRequest(checked);
+  const before = buckets.get(name)?.overrides ?? {};
+  const entries = CHANGEABLE.flatMap((setting) => {
+    if (change[setting] !== undefined) return [[setting, changeableOf(checked)[setting]]];
+    const isKept = setting in before && change.reset !== "all" && !change.reset.includes(setting);
+    return isKept ? [[setting, before[setting]]] : [];
+  });
+  return fittingOverrides(present, Object.fromEntries(entries));
+}
