@@ -3,6 +3,7 @@
  */
 
 import { nodesOf } from "../core/cluster-log/next-command.js";
+import { overrideTexts } from "../core/config/bucket-overrides.js";
 import {
   type BucketConfig,
   type ClusterConfig,
@@ -220,12 +221,13 @@ function placedMembers({ ring }: Node, config: ClusterConfig): NodeConfig[] {
   });
 }
 
-function bucketStatus({ ring }: Node, bucket: string, settings: BucketConfig): ClusterStatus["defaults"] {
+function bucketStatus({ ring, clusterLog }: Node, bucket: string, settings: BucketConfig): ClusterStatus["defaults"] {
   const { type, cells, isAgreed, ttlMs, consistency, hedge } = settings;
   const placement = ring.placementOf(bucket);
   const replication = ring.layout.placements[placement]?.replication;
   const writes = isAgreed ? "agreed" : undefined;
   const { feed, indexes = [] } = ring.features.get(storedNameOf(ring.topology.drops, bucket)) ?? {};
+  const overrides = overrideTexts(settings, clusterLog?.state?.buckets.get(bucket)?.overrides);
   return {
     type,
     cells,
@@ -236,6 +238,7 @@ function bucketStatus({ ring }: Node, bucket: string, settings: BucketConfig): C
     placement,
     consistency,
     hedge: hedgePolicyText(hedge.after),
+    overrides: overrides.length === 0 ? undefined : overrides,
     feed: feed === undefined ? undefined : true,
     indexes: indexes.length === 0 ? undefined : indexes.map(({ name, fields }) => ({ name, fields })),
   };

@@ -1,13 +1,17 @@
 /**
- * Declares `murmur bucket create`, `set` and `clear`.
+ * Declares `murmur bucket create`, `list`, `set` and `clear`.
  */
 import type { Command } from "commander";
 import { declare, type OnExit, withClusterOptions } from "../options.js";
 
+const HEDGE = ["--hedge <policy>", "when a slow read goes to one more replica, such as p95, 10ms or never"] as const;
+const HEDGE_BUDGET = ["--hedge-budget <percent>", "the most additional reads, in percent of all reads"] as const;
+
 export function addBucketCommands(program: Command, onExit: OnExit): void {
-  const bucket = declare(program, "bucket", "create a bucket, switch its feed or empty it, while the cluster runs", [
+  const bucket = declare(program, "bucket", "create, list, change or empty buckets, while the cluster runs", [
     "murmur bucket create orders --type set",
-    "murmur bucket set orders --feed on",
+    "murmur bucket list",
+    "murmur bucket set sessions --ttl 1h",
     "murmur bucket clear sessions",
   ]).helpCommand(false);
   const create = declare(bucket, "create", "create a bucket, with the settings that cluster.yaml has for buckets", [
@@ -22,6 +26,8 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
     .option("--replication <replicas>", "a number, or such as dc1:3,dc2:2 (default: that of the defaults)")
     .option("--read <level>", "the default consistency level of reads (default: it follows the cluster's)")
     .option("--write <level>", "the default consistency level of writes (default: it follows the cluster's)")
+    .option(...HEDGE)
+    .option(...HEDGE_BUDGET)
     .option("--ttl <duration>", "how long values live, such as 60s")
     .option("--coalesce <duration>", "for counters: how long increments wait for others, such as 5ms")
     .option("--client-stamps", "for registers: clients may set the timestamps of their writes")
@@ -29,16 +35,7 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
   withClusterOptions(create).action(async (name, options) =>
     onExit(await (await import("./create.js")).createBucket(name, options)),
   );
-  const set = declare(bucket, "set", "switch the feed of a bucket's changes on or off; the bucket may have data", [
-    "murmur bucket set orders --feed on",
-    "murmur bucket set orders --feed off",
-  ])
-    .argument("<name>")
-    .option("--feed [state]", "on, or off: its journals are then deleted, and its cursors expire")
-    .option("--no-feed", "the same as --feed off");
-  withClusterOptions(set).action(async (name, options) =>
-    onExit(await (await import("./set.js")).setBucket(name, options)),
-  );
+  addListAndSet(bucket, onExit);
   const clear = declare(bucket, "clear", "delete all keys of a bucket, after a question; its settings stay", [
     "murmur bucket clear sessions",
     "murmur bucket clear sessions --yes",
@@ -64,5 +61,35 @@ function addDrop(bucket: Command, onExit: OnExit): void {
     .option("-y, --yes", "do not ask");
   withClusterOptions(drop).action(async (name, options) =>
     onExit(await (await import("./drop.js")).dropBucket(name, options)),
+  );
+}
+
+function addListAndSet(bucket: Command, onExit: OnExit): void {
+  const list = declare(bucket, "list", "show the buckets, their settings, and where each setting comes from", [
+    "murmur bucket list",
+    "murmur bucket list sessions",
+  ]).argument("[name]", "show only this bucket, with a line for each setting");
+  withClusterOptions(list).action(async (name, options) =>
+    onExit(await (await import("./list.js")).listBuckets(name, options)),
+  );
+  const set = declare(bucket, "set", "change a bucket's levels, hedging, ttl or feed at all nodes, without a restart", [
+    "murmur bucket set sessions --ttl 1h --read ONE",
+    "murmur bucket set sessions --reset ttl",
+    "murmur bucket set orders --feed on",
+  ])
+    .argument("<name>")
+    .option("--read <level>", "the default consistency level of reads")
+    .option("--write <level>", "the default consistency level of writes")
+    .option(...HEDGE)
+    .option(...HEDGE_BUDGET)
+    .option("--ttl <duration>", "how long the values of later writes live, such as 60s; or none")
+    .option(
+      "--reset [settings...]",
+      "give these of the settings above, or all, back to cluster.yaml or the bucket's creation",
+    )
+    .option("--feed [state]", "on, or off: its journals are then deleted, and its cursors expire")
+    .option("--no-feed", "the same as --feed off");
+  withClusterOptions(set).action(async (name, options) =>
+    onExit(await (await import("./set.js")).setBucket(name, options)),
   );
 }

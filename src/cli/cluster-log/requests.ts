@@ -24,7 +24,7 @@ export async function openClusterLog(options: ClusterOptions): Promise<AskCluste
   return async <Report>(method: ClusterRequest["method"], path: string, query: ClusterRequest["query"] = {}) => {
     const answer = await cluster.ask({ method, path, query });
     if (answer.status === 200) return jsonOf(answer) as Report;
-    if (answer.status !== 404 || /no-such-index|there is no bucket/.test(answer.body.toString()))
+    if (![404, 405].includes(answer.status) || /no-such-index|there is no bucket/.test(answer.body.toString()))
       throw problemFailure(answer);
     throw new CommandFailure(
       EXIT.failure,

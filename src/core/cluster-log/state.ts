@@ -79,7 +79,13 @@ export type Command =
   /** Changes feeds and indexes. Only nodes with the abilities `feed` and `indexes` know it. */
   | { readonly kind: "alter"; readonly changes: readonly FeatureChange[] }
   /** Replaces all overrides of a bucket. Only nodes with the ability `bucket-overrides` know it. */
-  | { readonly kind: "override"; readonly name: string; readonly overrides: BucketOverrides }
+  | {
+      readonly kind: "override";
+      readonly name: string;
+      readonly overrides: BucketOverrides;
+      /** Where the bucket lies, if the state does not know it yet. Default: with the defaults. */
+      readonly placement?: number | undefined;
+    }
   /** Makes a bucket. With `placementInFile` it only notes where the rows of a bucket of the cluster file lie. */
   | {
       readonly kind: "bucket";
@@ -189,7 +195,7 @@ function effectOf(state: ClusterState, decision: Decision): Partial<ClusterState
     case "bucket":
       return withBucket(state, decision);
     case "override":
-      return overridden(state, decision.name, decision.overrides);
+      return overridden(state, decision);
     case "drop-bucket":
     case "fence-buckets":
     case "forget-buckets":
@@ -250,9 +256,14 @@ function without(state: ClusterState, topology: Topology, nodes: readonly NodeId
 }
 
 /** The step rises, so that a node which has missed the command fetches the state at the next frame of a peer. */
-function overridden({ buckets, topology }: ClusterState, name: string, wanted: BucketOverrides): Partial<ClusterState> {
+function overridden(
+  { buckets, topology }: ClusterState,
+  command: Extract<Command, { kind: "override" }>,
+): Partial<ClusterState> {
+  const defaults = buckets.get("") as LoggedBucket;
+  const { name, overrides: wanted, placement = defaults.placement } = command;
   // A bucket that only writes have made goes on following the defaults of the cluster files.
-  const bucket = buckets.get(name) ?? (buckets.get("") as LoggedBucket);
+  const bucket = buckets.get(name) ?? { ...defaults, placement };
   const overrides = Object.keys(wanted).length === 0 ? undefined : wanted;
   return {
     buckets: new Map(buckets).set(name, { ...bucket, overrides }),

@@ -10,6 +10,7 @@ import { withJsonSchema } from "../reports/fields.js";
 import * as reports from "../reports/reports.js";
 import { SETTINGS } from "../reports/settings-reports.js";
 import { BACKUP_HOLD_ROUTES } from "./backup-hold.js";
+import { BUCKET_ROUTES } from "./buckets.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
 import { DROP_BUCKET_ROUTE } from "./drop-bucket.js";
 import { FEED_ROUTES } from "./feeds.js";
@@ -84,6 +85,7 @@ export const ROUTES: readonly Route[] = [
   ...OWNER_ROUTES,
   ...LAYOUT_ROUTES,
   ...CLUSTER_LOG_ROUTES,
+  ...BUCKET_ROUTES,
   DROP_BUCKET_ROUTE,
   ...FEED_ROUTES,
   ...INDEX_ROUTES,
