@@ -88,7 +88,7 @@ export async function listIndexes(bucket: string | undefined, options: ClusterOp
   else {
     const head = ["bucket", "index", "fields", "state", "entries", "without entry"];
     print(table([head, ...indexes.map(rowOf)], [4, 5], 1));
-    say("each replica of a value counts, as of the building or the last scrub; `murmur repair` counts anew");
+    say("each replica of a value counts");
     for (const index of indexes) {
       if (index.waitsFor !== undefined) say(`${index.bucket} ${index.name} is not in effect yet: ${index.waitsFor}`);
       sayUnindexed(index);

@@ -16,7 +16,7 @@ import { register } from "../crdt/register.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import { siblings } from "../crdt/siblings.js";
 import { waitingContentOf } from "../crdt/slot.js";
-import type { Row, World, Write } from "../ports.js";
+import type { Row, StorageError, World, Write } from "../ports.js";
 import { agreementKeyOf } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../replica/derived.js";
@@ -24,6 +24,7 @@ import { bucketOfRow, encodeRecord, isRow, isSoundRecord, SPACE, stateOfRecord }
 import { publicNameOf } from "../ring/generations.js";
 import { jsonOfContent, termLength, termOf } from "./terms.js";
 import { type NoTuple, tuplesOf } from "./tuples.js";
+import type { CountChange } from "./value-counts.js";
 
 /** The storage keys of all indexes; `to` is the first key behind them. */
 export const ALL_INDEXES = { from: Uint8Array.of(SPACE.indexes), to: Uint8Array.of(SPACE.indexes + 1) };
@@ -59,6 +60,14 @@ interface IndexEntriesParts {
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** The index may have an entry that no value has. Returns the writes that remember this over a restart. */
   readonly onDoubt: (index: KeptIndex) => readonly Write[];
+  /** A write changes how many values have an entry. Returns the write that stores the new counts. */
+  readonly onCounted: (index: KeptIndex, change: CountChange) => Write | undefined;
+}
+
+/** A commit that has not ended, and what it does to the counts of values. */
+interface PendingCommit {
+  readonly batch: readonly Write[];
+  readonly changes: (CountChange & { readonly index: KeptIndex })[];
 }
 
 const NONE: readonly never[] = [];
@@ -68,6 +77,8 @@ const INDEXED_TAGS: readonly number[] = [register.tag, siblings.tag, agreed.tag]
 export class IndexEntries implements Deriver {
   private features = NO_FEATURES;
   private byBucket = new Map<string, readonly KeptIndex[]>();
+  /** The oldest comes first. */
+  private readonly pending: PendingCommit[] = [];
 
   constructor(private readonly parts: IndexEntriesParts) {}
 
@@ -101,6 +112,7 @@ export class IndexEntries implements Deriver {
 
   derive(change: RecordChange, batch: Write[]): void {
     const { row, bucket, isAccepted } = change;
+    if (this.pending.at(-1)?.batch !== batch) this.pending.push({ batch, changes: [] });
     if (!isRow(row)) return;
     const lattice = this.parts.latticeOf(bucket);
     const newValues = valuesIn(lattice, change.after);
@@ -110,7 +122,16 @@ export class IndexEntries implements Deriver {
       const reasons: NoTuple[] = [];
       const newTerms = termsOf(index, newValues, reasons);
       if (!isAccepted) for (const reason of reasons) this.onNoTerm(index, reason);
-      const oldTerms = termsOf(index, oldValues);
+      const oldReasons: NoTuple[] = [];
+      const oldTerms = termsOf(index, oldValues, oldReasons);
+      if (!isAccepted && (oldValues.length !== newValues.length || oldReasons.length !== reasons.length)) {
+        const before = { indexed: oldValues.length - oldReasons.length, unindexed: oldReasons.length };
+        const after = { indexed: newValues.length - reasons.length, unindexed: reasons.length };
+        const counted = { index, row, before, after };
+        this.pending.at(-1)?.changes.push(counted);
+        const record = this.parts.onCounted(index, counted);
+        if (record !== undefined) batch.push(record);
+      }
       for (const [id, term] of newTerms) {
         if (oldTerms.get(id)?.expiresAtMs === term.expiresAtMs) continue;
         const entry = entryOf(index, term, row);
@@ -130,8 +151,19 @@ export class IndexEntries implements Deriver {
     }
   }
 
-  onCommitted(): void {
-    // Entries are only on the disk, so a failed commit leaves nothing to take back.
+  onCommitted(error: StorageError | undefined): void {
+    const commit = this.pending.shift();
+    if (error === undefined || commit === undefined) return;
+    // Entries are only on the disk, so a failed commit leaves only the counts to take back.
+    for (const { index, row, before, after } of commit.changes)
+      this.parts.onCounted(index, { row, before: after, after: before });
+  }
+
+  /** The rows whose counts a pending commit changes. A scan does not find those that are new. */
+  pendingRows({ number }: KeptIndex): Uint8Array[] {
+    return this.pending.flatMap(({ changes }) =>
+      changes.flatMap(({ index, row }) => (index.number === number ? [row] : [])),
+    );
   }
 
   /** The latest values of a row, and those that are only accepted. Throws StorageDamage. */

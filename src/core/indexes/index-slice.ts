@@ -8,7 +8,7 @@
  * view, which the writes will follow.
  */
 
-import { equalBytes, wordAt } from "../../util/bytes.js";
+import { bytesToMapKey, compareBytes, equalBytes, wordAt } from "../../util/bytes.js";
 import { type Read, type Row, StorageDamage, type Write } from "../ports.js";
 import type { SyncParts } from "../repair/blocks.js";
 import { isPossibleRow } from "../repair/scrub.js";
@@ -26,20 +26,12 @@ import {
   type Value,
 } from "./index-entries.js";
 import { tuplesOf } from "./tuples.js";
+import type { ValueCounts } from "./value-counts.js";
 
 export interface SliceParts extends Pick<SyncParts, "storage" | "limits" | "ring" | "onDisorder"> {
-  readonly hybridClock: { nowMs(): number };
-  readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf">;
+  readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf" | "pendingRows">;
   readonly directory: Pick<KeyDirectory, "isEmpty">;
   readonly onDamaged: (row: Uint8Array) => void;
-}
-
-/** The values that a walk has met in rows. Expired ones do not count. */
-export interface ValueCounts {
-  indexed: number;
-  unindexed: number;
-  /** The first row with a value that has no entry. */
-  example: Uint8Array | undefined;
 }
 
 /** A slice has fewer rows than other scans, because each of them is parsed, and may cause a write. */
@@ -55,6 +47,11 @@ export function startOf({ number }: KeptIndex): Uint8Array {
 /** The share of the rows that lies before a position of the walk. */
 export function shareBefore(position: Uint8Array): number {
   return position[0] === SPACE.rows ? wordAt(position, TOKEN_OFFSET) / 2 ** 32 : 0;
+}
+
+/** Whether a walk has counted a row by the time it is at this position. */
+export function isPassed(row: Uint8Array, position: Uint8Array | undefined): boolean {
+  return position?.[0] === SPACE.rows && compareBytes(row, position) < 0;
 }
 
 export class IndexSlice {
@@ -94,14 +91,11 @@ export class IndexSlice {
     const { storage, onDisorder } = this.parts;
     const { from, to, rowsMax, bytesMax } = this.scan;
     if (from[0] === SPACE.rows) {
-      // The index of a new bucket need not wait for a walk over the rows of all others.
-      if (this.parts.directory.isEmpty(this.index.bucket)) return undefined;
-      const { rows, next, gapFrom } = readSlice(storage, from, to, this.scan);
-      this.hasDamage = gapFrom !== undefined;
-      for (const { key } of rows) {
-        this.records++;
-        this.addMissing(key, true);
-        if (this.isFull) return positionAfter(key);
+      const unseen = new Map(this.parts.indexEntries.pendingRows(this.index).map((row) => [bytesToMapKey(row), row]));
+      const next = this.compareRows(unseen);
+      // These rows have their entries, but their writes have left it to the walk to count them.
+      for (const row of unseen.values()) {
+        if (!isPassed(row, from) && (next === undefined || isPassed(row, next))) this.addMissing(row, true);
       }
       return next;
     }
@@ -121,6 +115,21 @@ export class IndexSlice {
       onDisorder();
     }
     return this.nextSpace;
+  }
+
+  /** Takes the rows that it meets out of `unseen`. */
+  private compareRows(unseen: Map<string, Uint8Array>): Uint8Array | undefined {
+    // The index of a new bucket need not wait for a walk over the rows of all others.
+    if (this.parts.directory.isEmpty(this.index.bucket)) return undefined;
+    const { rows, next, gapFrom } = readSlice(this.parts.storage, this.scan.from, this.scan.to, this.scan);
+    this.hasDamage = gapFrom !== undefined;
+    for (const { key } of rows) {
+      this.records++;
+      if (unseen.size > 0) unseen.delete(bytesToMapKey(key));
+      this.addMissing(key, true);
+      if (this.isFull) return positionAfter(key);
+    }
+    return next;
   }
 
   private get isFull(): boolean {
@@ -166,10 +175,12 @@ export class IndexSlice {
 
   private count(row: Uint8Array, values: readonly Value[]): void {
     const { counts } = this;
-    for (const { json, expiresAtMs } of values) {
-      if (expiresAtMs <= this.parts.hybridClock.nowMs()) continue;
+    for (const { json } of values) {
       if (typeof tuplesOf(this.index.parsedFields, json) !== "string") counts.indexed++;
-      else if (counts.unindexed++ === 0) counts.example = Uint8Array.from(row);
+      else {
+        counts.unindexed++;
+        counts.example ??= Uint8Array.from(row);
+      }
     }
   }
 

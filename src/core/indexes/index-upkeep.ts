@@ -11,6 +11,7 @@ import type { Read, Write } from "../ports.js";
 import type { ScrubOrder } from "../repair/scrub.js";
 import { ALL_INDEXES, type KeptIndex, keyAt } from "./index-entries.js";
 import { definitionOf, type IndexStatus, IndexWalk, type WalkParts } from "./index-walk.js";
+import type { CountChange } from "./value-counts.js";
 
 export class IndexUpkeep implements Job {
   readonly name = "index-drop";
@@ -65,6 +66,11 @@ export class IndexUpkeep implements Job {
 
   status(): IndexStatus[] {
     return [...this.walks.values()].map((walk) => walk.status());
+  }
+
+  /** See `IndexWalk.count`. */
+  count({ number }: KeptIndex, change: CountChange): Write | undefined {
+    return this.walks.get(number)?.count(change);
   }
 
   /** See `IndexWalk.doubt`. */

@@ -28,12 +28,13 @@ import type { SyncParts } from "../repair/blocks.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { keyOfRow, ownRecord, readOwnRecord, sortOfRow } from "../replica/rows.js";
 import { publicNameOf } from "../ring/generations.js";
-import { bool, bytesOrNone, longText, struct, type TypeOf, u53, u64 } from "../rpc/fields.js";
+import { added, bool, bytesOrNone, longText, struct, type TypeOf, u53, u64 } from "../rpc/fields.js";
 import { type KeptIndex, keyAt } from "./index-entries.js";
-import { IndexSlice, type SliceParts, shareBefore, startOf, type ValueCounts } from "./index-slice.js";
+import { IndexSlice, isPassed, type SliceParts, shareBefore, startOf } from "./index-slice.js";
+import { type CountChange, countsAfter, type ValueCounts } from "./value-counts.js";
 
 export interface WalkParts extends SliceParts, Pick<SyncParts, "clock" | "meter" | "log" | "jobs"> {
-  readonly hybridClock: Pick<HybridClock, "actor" | "nowMs">;
+  readonly hybridClock: Pick<HybridClock, "actor">;
 }
 
 /** How far this node has come with an index. */
@@ -45,7 +46,7 @@ export interface IndexStatus {
   readonly isBuilt: boolean;
   /** The share of this node's rows that the building has passed, from 0 to 1. */
   readonly progress: number;
-  /** The values with an entry on this node, as the last complete walk has counted them, or the building so far. */
+  /** The values with an entry on this node. During the building, only those that it has passed count. */
   readonly entries: number;
   /** The values without an entry, counted in the same way. */
   readonly unindexed: number;
@@ -63,14 +64,16 @@ const storedProgress = struct({
   /** Where the running walk goes on, or undefined between two walks. */
   position: bytesOrNone,
   counted: valueCounts,
-  /** What the last complete walk has counted, and when the last one that mended has ended, in milliseconds since 1970. */
+  /** The counts of all rows, and when the last walk that mended has ended, in milliseconds since 1970. */
   lastCounted: valueCounts,
   endedAtMs: u53,
   /** Whether the next walk must not wait for its time. */
   isDue: bool,
+  /** Missing in the records of earlier releases, whose writes do not correct the counts. */
+  followsWrites: added(bool),
 });
 
-type Progress = Omit<TypeOf<typeof storedProgress>, "actor" | "definition" | "isDue">;
+type Progress = Omit<TypeOf<typeof storedProgress>, "actor" | "definition" | "isDue" | "followsWrites">;
 
 /** A walk that an operator has asked for. */
 interface Order {
@@ -99,13 +102,30 @@ export function definitionOf({ number, bucket, fields }: KeptIndex): string {
   return JSON.stringify([number, bucket, fields, ...(isOnArray({ fields }) ? ["array"] : [])]);
 }
 
+/** A running walk will count the rows that are ahead of it as they are then. */
+function progressAfter(
+  { isBuilt, position, counted, lastCounted, endedAtMs }: Progress,
+  change: CountChange,
+): Progress {
+  return {
+    isBuilt,
+    position,
+    counted: isPassed(change.row, position) ? countsAfter(counted, change) : counted,
+    lastCounted: isBuilt ? countsAfter(lastCounted, change) : lastCounted,
+    endedAtMs,
+  };
+}
+
 export class IndexWalk implements Job {
   readonly name = "index-walk";
   readonly subject: string;
   readonly priority = "yielding";
   private readonly job: JobRun;
-  /** The progress that is durable. */
+  private readonly definition: string;
+  /** The progress that is durable. Its counts include the pending writes of rows. */
   private progress: Progress;
+  /** The progress whose commit is pending, with the writes of rows since then. */
+  private saving: Progress | undefined;
   private isDue: boolean;
   private order: Order | undefined;
   private hasWarned = false;
@@ -117,10 +137,11 @@ export class IndexWalk implements Job {
     readonly index: KeptIndex,
     private readonly onBuiltChanged: () => void,
   ) {
+    this.definition = definitionOf(index);
     const stored = this.storedProgress();
     this.progress = stored ?? UNBUILT;
-    this.isDue = stored?.isDue ?? false;
     this.subject = `${publicNameOf(index.bucket)}/${index.name}`;
+    this.isDue = stored !== undefined && (stored.isDue || stored.followsWrites !== true);
     this.job = parts.jobs.add(this);
   }
 
@@ -150,6 +171,16 @@ export class IndexWalk implements Job {
     const isResting = this.progress.position === undefined && this.isBuilt && this.order === undefined;
     if (!this.isDue && isResting && this.job.isRunning) this.job.start(PAUSE_MS);
     this.isDue = true;
+    return this.recordOf(this.progress);
+  }
+
+  /**
+   * Corrects the counts for a write of a row, and returns the record for its commit. The record has the durable position,
+   * because a pending slice may still fail.
+   */
+  count(change: CountChange): Write {
+    this.progress = progressAfter(this.progress, change);
+    if (this.saving !== undefined) this.saving = progressAfter(this.saving, change);
     return this.recordOf(this.progress);
   }
 
@@ -242,12 +273,15 @@ export class IndexWalk implements Job {
    * is given after a slice: the number of its entries that were wrong or missing.
    */
   private save(step: Step, next: Progress, writes: readonly Write[] = [], wrong?: number): void {
+    this.saving = next;
     step.tryCommit([...writes, this.recordOf(next)], (isDurable) => {
+      const saved = this.saving ?? next;
+      this.saving = undefined;
       if (!isDurable) return this.wait(UNTIL_WRITABLE);
       this.mustSave = false;
       const wasBuilt = this.isBuilt;
       if (wrong !== undefined) this.onWalked(wrong, next);
-      this.progress = next;
+      this.progress = saved;
       if (next.isBuilt !== wasBuilt) this.onBuiltChanged();
       if (next.position !== undefined || !next.isBuilt) return busy();
       return wrong === undefined ? idle(this.pauseMs()) : done(this.pauseMs());
@@ -274,7 +308,20 @@ export class IndexWalk implements Job {
   private recordOf(progress: Progress): Write {
     const { actor } = this.parts.hybridClock;
     const writer = new Writer();
-    storedProgress.write(writer, { ...progress, actor, definition: definitionOf(this.index), isDue: this.isDue });
+    const { definition, isDue } = this;
+    const { isBuilt, position, counted, lastCounted, endedAtMs } = progress;
+    const stored = {
+      actor,
+      definition,
+      isBuilt,
+      position,
+      counted,
+      lastCounted,
+      endedAtMs,
+      isDue,
+      followsWrites: true,
+    };
+    storedProgress.write(writer, stored);
     return ownRecord(keyAt(this.index.number), writer.finish());
   }
 
@@ -283,7 +330,7 @@ export class IndexWalk implements Job {
     const bytes = readOwnRecord(storage, keyAt(this.index.number));
     try {
       const stored = bytes && storedProgress.read(new Reader(bytes));
-      return stored?.actor === hybridClock.actor && stored.definition === definitionOf(this.index) ? stored : undefined;
+      return stored?.actor === hybridClock.actor && stored.definition === this.definition ? stored : undefined;
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       return undefined;

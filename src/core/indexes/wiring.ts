@@ -19,7 +19,13 @@ export function openIndexes(core: DynamoCore): IndexParts {
   const { incarnation, local, network, background, coordinators } = core;
   const { hybridClock, readiness, acceptorStatus, lostData } = incarnation;
   const { replica } = local;
-  const indexEntries = new IndexEntries({ world, ring, latticeOf, onDoubt: (index) => upkeep.doubt(index) });
+  const indexEntries = new IndexEntries({
+    world,
+    ring,
+    latticeOf,
+    onDoubt: (index) => upkeep.doubt(index),
+    onCounted: (index, change) => upkeep.count(index, change),
+  });
   core.derived.add(indexEntries);
   const upkeep: IndexUpkeep = new IndexUpkeep({
     ...world,

@@ -68,7 +68,7 @@ export function Indexes(): VNode {
       ? h(Command, { text: "murmur index create users byEmail email", why: "lets you find users by a field" })
       : table("Indexes", indexes, COLUMNS),
   );
-  return h(Section, { title: "Indexes", note: "each replica of a value counts, as of the last scrub" }, content);
+  return h(Section, { title: "Indexes", note: "each replica of a value counts" }, content);
 }
 
 interface IndexName {

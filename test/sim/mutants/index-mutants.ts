@@ -10,6 +10,7 @@ const WALK = "core/indexes/index-walk.js";
 
 const QUERIES = "core/indexes/find.test";
 const ARRAYS = "core/indexes/arrays.test";
+const COUNTS = "core/indexes/value-counts.test";
 const UPKEEP = "core/indexes/index-upkeep.test";
 
 const withIndex = ({ shape }: Script) => shape.indexed !== undefined;
@@ -87,6 +88,18 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
       },
     ],
     killedBy: [UPKEEP, "a write that is pending when the index is created"],
+  },
+  {
+    name: "count-misses-pending-rows",
+    defect: "a walk does not count the new rows that are not durable yet",
+    edits: [{ file: "core/indexes/index-slice.js", find: "of unseen.values()", replace: "of []" }],
+    killedBy: [COUNTS, "writes during the building"],
+  },
+  {
+    name: "count-keeps-failed-write",
+    defect: "a write whose commit has failed stays in the counts",
+    edits: [{ file: ENTRIES, find: "of commit.changes", replace: "of []" }],
+    killedBy: [COUNTS, "fails on a full disk"],
   },
   {
     name: "index-outlives-incarnation",

@@ -15,7 +15,7 @@ const DEFINITION = {
 const AT_NODE = {
   built: flag("Whether the node has built the index, so that it answers queries."),
   progress: number("The share of the building that is done, from 0 to 1."),
-  entries: count("The node's values with an entry, as its building or its last scrub has counted them."),
+  entries: count("The node's stored values with an entry. During the building, those that it has passed."),
   unindexed: count("The node's values without an entry, counted in the same way: not JSON, or without a field."),
   unindexedExample: report("UnindexedValue", {
     key: text("Its key, if that is UTF-8.").optional(),
