@@ -14,6 +14,17 @@ import { X509Certificate } from "node:crypto";
 import { nearestName } from "../util/text.js";
 import { TokenBucket } from "../util/token-bucket.js";
 import { TransientSet } from "../util/transient-map.js";
+import { alterBucket, createBucket, dropBucket, listBuckets } from "./admin/buckets.js";
+import { createIndex, dropIndex, listIndexes } from "./admin/indexes.js";
+import type {
+  AdminOptions,
+  AdminResult,
+  AlterBucketOptions,
+  CreateBucketOptions,
+  CreateIndexOptions,
+  ListedBucket,
+  ListedIndex,
+} from "./admin/types.js";
 import {
   type Authorize,
   authorizeWith,
@@ -72,6 +83,19 @@ import type {
 } from "./transactions/types.js";
 import { type ClientWorld, REAL_WORLD } from "./world.js";
 
+export type {
+  AdminOptions,
+  AdminResult,
+  AlterBucketOptions,
+  BucketHedge,
+  BucketLevels,
+  BucketSetting,
+  ChangeableSettings,
+  CreateBucketOptions,
+  CreateIndexOptions,
+  ListedBucket,
+  ListedIndex,
+} from "./admin/types.js";
 export type {
   BatchChange,
   BatchDelete,
@@ -283,6 +307,59 @@ export class MurmurClient {
     const { buckets, defaults } = await learnNow(this.shared, options);
     const { type, cells, writes, ttlMs } = buckets.find(({ bucket }) => bucket === name) ?? defaults;
     return { type, cells, writes, ttlMs };
+  }
+
+  /**
+   * Creates a bucket, unless it is there with these settings. Rejects with the code `conflict` if it has others.
+   *
+   *     await db.createBucket('users', { writes: 'agreed', indexes: { byEmail: ['email'] } })
+   */
+  createBucket(name: string, options: CreateBucketOptions = {}): Promise<AdminResult> {
+    return createBucket(this.shared, name, options);
+  }
+
+  /** Lists the buckets that are declared or have held keys, with their settings and the origin of each. */
+  listBuckets(options: AdminOptions = {}): Promise<ListedBucket[]> {
+    return listBuckets(this.shared, options);
+  }
+
+  /**
+   * Changes the levels, the hedging, the `ttl` or the feed of a bucket at all nodes.
+   *
+   *     await db.alterBucket('sessions', { ttl: '1h', consistency: { read: 'ONE' } })
+   *     await db.alterBucket('sessions', { reset: ['ttl'] })
+   */
+  alterBucket(name: string, options: AlterBucketOptions): Promise<AdminResult> {
+    return alterBucket(this.shared, name, options);
+  }
+
+  /** Drops a bucket with all its keys, its feed and its indexes, if there is one of this name. */
+  dropBucket(name: string, options: AdminOptions = {}): Promise<AdminResult> {
+    return dropBucket(this.shared, name, options);
+  }
+
+  /**
+   * Creates a secondary index, unless it is there with these fields, and waits until it is built.
+   *
+   *     await db.createIndex('orders', 'byCustomer', ['customer.id', '-createdAt'])
+   */
+  createIndex(
+    bucket: string,
+    name: string,
+    fields: readonly string[],
+    options: CreateIndexOptions = {},
+  ): Promise<AdminResult> {
+    return createIndex(this.shared, bucket, name, fields, options);
+  }
+
+  /** Lists the secondary indexes of one bucket, or of all. */
+  listIndexes(bucket?: string, options: AdminOptions = {}): Promise<ListedIndex[]> {
+    return listIndexes(this.shared, bucket, options);
+  }
+
+  /** Drops a secondary index, if there is one of this name. The values stay. */
+  dropIndex(bucket: string, name: string, options: AdminOptions = {}): Promise<AdminResult> {
+    return dropIndex(this.shared, bucket, name, options);
   }
 
   /**

@@ -22,15 +22,19 @@ type ItemAnswer = Base64Value &
     readonly fence?: number;
   };
 
+export function checkIndexName(call: string, name: string): void {
+  if (typeof name !== "string" || !/^[\w-]{1,64}$/.test(name)) {
+    throw badRequest(`${call} takes the name of an index, such as byEmail, not ${shown(name)}`);
+  }
+}
+
 export class ClientIndex<Value> implements Index<Value> {
   constructor(
     private readonly shared: ClientParts,
     private readonly bucket: string,
     readonly name: string,
   ) {
-    if (typeof name !== "string" || !/^[\w-]{1,64}$/.test(name)) {
-      throw badRequest(`index takes the name of an index, such as byEmail, not ${shown(name)}`);
-    }
+    checkIndexName("index", name);
   }
 
   async find(options: FindOptions = {}): Promise<FoundPage<Value>> {

@@ -46,6 +46,18 @@ async function firstOwnerOf(key: string): Promise<string> {
   return JSON.parse(String(body)).owners[0].node;
 }
 
+test("thirty creations at once through five nodes all succeed, and the next node knows each at once", async () => {
+  const create = async (number: number): Promise<void> => {
+    const [at, next] = [`n${(number % 5) + 1}`, `n${((number + 1) % 5) + 1}`];
+    assert.match(
+      String((await cluster.call("POST", at, `/v1/buckets?name=b${number}&type=set`)).body),
+      /"created": ?true/,
+    );
+    assert.ok(String((await cluster.call("GET", next, "/v1/cluster")).body).includes(`"b${number}"`));
+  };
+  await Promise.all(Array.from({ length: 30 }, (_, number) => create(number)));
+});
+
 test("when a node is killed, no read fails, and it gets requests again when it is back", async () => {
   const lost = await firstOwnerOf("key 0");
   await cluster.kill(lost);

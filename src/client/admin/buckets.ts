@@ -1,0 +1,105 @@
+/**
+ * Creates, lists, changes and drops buckets. The nodes check the values of settings, by the rules of the cluster file.
+ */
+import { checkBucket, ttlOf } from "../arguments.js";
+import { badRequest, MurmurError } from "../errors.js";
+import type { ClientParts } from "../shared.js";
+import { addIndex, checkIndex, untilBuilt } from "./indexes.js";
+import { AdminCall, checkFlag, checkNames, type Query } from "./requests.js";
+import type {
+  AdminOptions,
+  AdminResult,
+  AlterBucketOptions,
+  ChangeableSettings,
+  CreateBucketOptions,
+  ListedBucket,
+} from "./types.js";
+
+const CHANGEABLE = ["consistency", "hedge", "ttl", "feed"] satisfies (keyof ChangeableSettings)[];
+const FIXED = [
+  "type",
+  "cells",
+  "writes",
+  "replication",
+  "coalesce",
+  "clientStamps",
+  "indexes",
+] satisfies (keyof CreateBucketOptions)[];
+
+function changeableQuery({ name }: AdminCall, { consistency, hedge, ttl, feed }: ChangeableSettings): Query {
+  const levels = typeof consistency === "object" ? consistency : { read: consistency, write: consistency };
+  const hedging = typeof hedge === "object" ? hedge : { after: hedge };
+  checkNames(`${name}: consistency`, levels, ["read", "write"]);
+  checkNames(`${name}: hedge`, hedging, ["after", "budgetPercent"]);
+  checkFlag(`${name}: feed`, feed);
+  return { ...levels, hedge: hedging.after, hedgeBudget: hedging.budgetPercent, ttl: ttlOf(ttl) };
+}
+
+function replicationText(replication: CreateBucketOptions["replication"]): string | number | undefined {
+  if (typeof replication !== "object" || replication === null) return replication;
+  return Object.entries(replication)
+    .map((entry) => entry.join(":"))
+    .join(",");
+}
+
+export async function createBucket(
+  parts: ClientParts,
+  name: string,
+  options: CreateBucketOptions,
+): Promise<AdminResult> {
+  const call = new AdminCall(parts, "createBucket", options, [...FIXED, ...CHANGEABLE]);
+  checkBucket(name);
+  const { type, cells, writes, replication, coalesce, clientStamps, feed } = options;
+  const indexes = Object.entries(options.indexes ?? {});
+  for (const [index, fields] of indexes) checkIndex(call, index, fields);
+  const fixed = {
+    type,
+    cells,
+    writes,
+    clientStamps,
+    replication: replicationText(replication),
+    coalesce: ttlOf(coalesce),
+  };
+  const query = { name, ...fixed, ...changeableQuery(call, options), feed: feed || undefined };
+  const changes = [(await call.ask<{ created: boolean }>("POST", "/v1/buckets", "created", query)).created];
+  await call.learn();
+  for (const [index, fields] of indexes) changes.push(await addIndex(call, name, index, fields));
+  for (const [index] of indexes) await untilBuilt(call, name, index);
+  return { changed: changes.includes(true) };
+}
+
+export async function listBuckets(parts: ClientParts, options: AdminOptions): Promise<ListedBucket[]> {
+  type Answer = { readonly buckets: readonly (Omit<ListedBucket, "name"> & { readonly bucket: string })[] };
+  const { buckets } = await new AdminCall(parts, "listBuckets", options).ask<Answer>("GET", "/v1/buckets", "buckets");
+  return buckets.map(({ bucket, origin, settings }) => ({ name: bucket, origin, settings }));
+}
+
+export async function alterBucket(parts: ClientParts, name: string, options: AlterBucketOptions): Promise<AdminResult> {
+  const call = new AdminCall(parts, "alterBucket", options, [...CHANGEABLE, "reset"]);
+  checkBucket(name);
+  const { feed, reset = [] } = options;
+  const query = { ...changeableQuery(call, options), reset: String(reset) || undefined };
+  const answers: AdminResult[] = [];
+  if (Object.values(query).some((value) => value !== undefined)) {
+    answers.push(await call.ask<AdminResult>("PUT", `/v1/settings/${name}`, "changed", query));
+  }
+  if (feed !== undefined)
+    answers.push(await call.ask<AdminResult>(feed ? "PUT" : "DELETE", `/v1/feeds/${name}`, "changed"));
+  if (answers.length === 0) throw badRequest(`alterBucket: give at least one of ${CHANGEABLE.join(", ")} and reset`);
+  await call.learn();
+  return { changed: answers.some(({ changed }) => changed) };
+}
+
+export async function dropBucket(parts: ClientParts, name: string, options: AdminOptions): Promise<AdminResult> {
+  const call = new AdminCall(parts, "dropBucket", options);
+  checkBucket(name);
+  try {
+    const { dropped } = await call.ask<{ dropped: boolean }>("DELETE", `/v1/buckets/${name}`, "dropped");
+    await call.learn();
+    return { changed: dropped };
+  } catch (error) {
+    // Earlier releases answer with the same code, but there it means that they have no such route.
+    if (error instanceof MurmurError && error.detail.startsWith("there is no bucket")) return { changed: false };
+    throw error;
+  }
+}

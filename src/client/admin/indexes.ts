@@ -1,0 +1,99 @@
+/**
+ * Creates, lists and drops secondary indexes.
+ */
+import { checkBucket } from "../arguments.js";
+import { badRequest, MurmurError, TimeoutError } from "../errors.js";
+import { checkIndexName } from "../indexes.js";
+import type { ClientParts } from "../shared.js";
+import { AdminCall, checkFlag } from "./requests.js";
+import type { AdminOptions, AdminResult, CreateIndexOptions, ListedIndex } from "./types.js";
+
+type Figure = "entries" | "unindexed";
+
+interface IndexesAnswer {
+  readonly indexes: readonly (Omit<ListedIndex, Figure> & { readonly nodes: readonly Pick<ListedIndex, Figure>[] })[];
+}
+
+const FIRST_PAUSE_MS = 10;
+const PAUSE_MS_MAX = 500;
+
+export function checkIndex(call: AdminCall, name: string, fields: readonly string[]): void {
+  checkIndexName(call.name, name);
+  if (Array.isArray(fields) && fields.length > 0 && fields.every((field) => typeof field === "string")) return;
+  throw badRequest(`${call.name}: the index ${name} takes a list of fields, such as ['customer.id', '-createdAt']`);
+}
+
+export async function createIndex(
+  parts: ClientParts,
+  bucket: string,
+  name: string,
+  fields: readonly string[],
+  options: CreateIndexOptions,
+): Promise<AdminResult> {
+  const call = new AdminCall(parts, "createIndex", options, ["wait"]);
+  checkBucket(bucket);
+  checkIndex(call, name, fields);
+  checkFlag("createIndex: wait", options.wait);
+  const changed = await addIndex(call, bucket, name, fields);
+  if (options.wait !== false) await untilBuilt(call, bucket, name);
+  return { changed };
+}
+
+/** Resolves to false if the index was there already. */
+export async function addIndex(
+  call: AdminCall,
+  bucket: string,
+  name: string,
+  fields: readonly string[],
+): Promise<boolean> {
+  return (await call.ask<AdminResult>("PUT", `/v1/indexes/${bucket}/${name}`, "changed", { fields: fields.join(",") }))
+    .changed;
+}
+
+export async function untilBuilt(call: AdminCall, bucket: string, name: string): Promise<void> {
+  for (let pauseMs = FIRST_PAUSE_MS; call.leftMs() > pauseMs; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    await call.pause(pauseMs);
+    const indexes = await indexesOf(call, bucket).catch((error: unknown) => {
+      if (error instanceof TimeoutError) return [];
+      throw error;
+    });
+    if (indexes.some((index) => index.name === name && index.state === "built")) return;
+  }
+  const detail = `the index ${name} of ${bucket} was created, but is not built yet: call again with a higher timeoutMs, or see listIndexes`;
+  throw new TimeoutError({ code: "timeout", detail, mayHaveApplied: true });
+}
+
+export async function listIndexes(
+  parts: ClientParts,
+  bucket: string | undefined,
+  options: AdminOptions,
+): Promise<ListedIndex[]> {
+  if (bucket !== undefined) checkBucket(bucket);
+  return await indexesOf(new AdminCall(parts, "listIndexes", options), bucket);
+}
+
+async function indexesOf(call: AdminCall, only: string | undefined): Promise<ListedIndex[]> {
+  const { indexes } = await call.ask<IndexesAnswer>("GET", "/v1/indexes", "indexes", { bucket: only });
+  return indexes.map(({ bucket, name, fields, state, progress, nodes }) => {
+    const sumOf = (figure: Figure): number => nodes.reduce((sum, node) => sum + node[figure], 0);
+    return { bucket, name, fields, state, progress, entries: sumOf("entries"), unindexed: sumOf("unindexed") };
+  });
+}
+
+export async function dropIndex(
+  parts: ClientParts,
+  bucket: string,
+  name: string,
+  options: AdminOptions,
+): Promise<AdminResult> {
+  const call = new AdminCall(parts, "dropIndex", options);
+  checkBucket(bucket);
+  checkIndexName(call.name, name);
+  try {
+    await call.ask<AdminResult>("DELETE", `/v1/indexes/${bucket}/${name}`, "changed");
+    return { changed: true };
+  } catch (error) {
+    if (error instanceof MurmurError && error.code === "no-such-index") return { changed: false };
+    throw error;
+  }
+}
