@@ -132,13 +132,18 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet();
   },
 
-  async "the keyboard reaches the nodes and the buckets"({ page, sees, look, assertQuiet }) {
+  async "the keyboard reaches the nodes and the buckets"({ page, db, sees, look, assertQuiet }) {
     for (const key of ["Tab", "Tab", "Tab", "Enter"]) await page.keyboard.press(key);
     await sees("3 of 3 nodes are up.");
     assert.match(await page.getByRole("row", { name: /^n3/ }).innerText(), /\d+\.\d+\.\d+.*MiB/s);
     await look("nodes");
+    await db.alterBucket("carts", { hedge: "p99" });
     await page.getByRole("link", { name: "Buckets" }).click();
     await sees("both stay until somebody decides");
+    assert.match(
+      await page.getByRole("row", { name: /^carts/ }).innerText(),
+      /siblings\s+cluster file.*p99\s+overrides max/s,
+    );
     await look("buckets");
     assertQuiet();
   },

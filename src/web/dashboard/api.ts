@@ -41,10 +41,11 @@ export async function send(path: string, options: RequestInit = {}): Promise<Res
   }
 }
 
-/** The error of an answer. It is only for routes that every node of this release has: their 404 means an earlier release. */
+/** The error of an answer. It is only for routes that every node of this release has: 404 or 405 means an earlier release. */
 export async function refusalOf(answer: Response): Promise<Refusal> {
   const { status } = answer;
-  if (status === 404) return new Refusal(status, "this node runs an earlier release, which cannot tell this");
+  if (status === 404 || status === 405)
+    return new Refusal(404, "this node runs an earlier release, which cannot tell this");
   const problem = await answer.json().catch(() => undefined);
   const detail = String(problem?.detail ?? `the answer has the status ${status}`);
   return new Refusal(status, detail, problem?.mayHaveApplied ?? status >= 500);

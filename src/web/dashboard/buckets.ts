@@ -1,15 +1,26 @@
 /**
  * The screen of buckets. The one thing to know of each is what becomes of two writes at once.
  */
+import type { BucketReport, BucketsReport, SettingReport } from "#built/server/http/reports/bucket-reports.js";
 import type { ClusterStatus } from "#built/server/http/reports/reports.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { Head, linkTo } from "../parts/shell.js";
+import { useReport } from "./api.js";
 import { type Column, table } from "./table.js";
-import { replicationText } from "./texts.js";
+import { whenLoaded } from "./texts.js";
 
-/** The settings of a bucket. Without a name it stands for all buckets that have no settings of their own. */
-type Bucket = ClusterStatus["defaults"] & { readonly bucket?: string };
+/** Without a name, the row stands for all buckets that have no settings of their own. */
+type Row = Pick<BucketReport, "settings"> & { readonly bucket?: string };
+
+const BUCKETS_EVERY_MS = 3000;
+
+const ORIGINS: Readonly<Record<SettingReport["origin"], string | undefined>> = {
+  default: undefined,
+  file: "cluster file",
+  created: "at creation",
+  set: "set later",
+};
 
 const TWO_WRITES: Readonly<Record<string, string>> = {
   register: "the later one stays",
@@ -20,7 +31,7 @@ const TWO_WRITES: Readonly<Record<string, string>> = {
   redis: "they are merged by the kind of value",
 };
 
-export function settingsOf({ buckets, defaults }: ClusterStatus, name: string): Bucket {
+export function settingsOf({ buckets, defaults }: ClusterStatus, name: string): ClusterStatus["defaults"] {
   return buckets.find(({ bucket }) => bucket === name) ?? defaults;
 }
 
@@ -29,12 +40,33 @@ export function bucketNames({ buckets, storedBuckets = [] }: ClusterStatus): str
   return [...new Set([...buckets.map(({ bucket }) => bucket), ...storedBuckets])];
 }
 
-function twoWrites({ type, cells, writes }: Bucket): string | undefined {
-  if (writes === "agreed") return "the replicas agree on their order";
-  return type === "row" ? `in each cell, ${TWO_WRITES[cells ?? "register"]}` : TWO_WRITES[type];
+function twoWrites({ settings: { type, cells, writes } }: Row): string | undefined {
+  if (writes !== undefined) return "the replicas agree on their order";
+  return cells === undefined ? TWO_WRITES[type?.value ?? ""] : `in each cell, ${TWO_WRITES[cells.value]}`;
 }
 
-const COLUMNS: readonly Column<Bucket>[] = [
+/** A value, and below it where it comes from, unless it is a default. */
+function withOrigin(setting: SettingReport | undefined, text = setting?.value): VNode | string | undefined {
+  const origin =
+    setting?.insteadOf === undefined ? setting && ORIGINS[setting.origin] : `overrides ${setting.insteadOf}`;
+  return origin === undefined ? text : html`<div>${text}<div class="quiet small">${origin}</div></div>`;
+}
+
+function typeOf({ settings: { type, cells, writes } }: Row): VNode | string | undefined {
+  const words = [type?.value, cells && `of ${cells.value}`, writes && `(${writes.value})`];
+  return withOrigin(writes ?? type, words.filter(Boolean).join(" "));
+}
+
+function othersOf({ settings }: Row): (VNode | string | undefined)[] | undefined {
+  const own = ["feed", "hedgeBudget", "coalesce", "clientStamps", "merge"].flatMap((name) => {
+    const setting = settings[name];
+    if (setting === undefined || (name === "hedgeBudget" && setting.origin === "default")) return [];
+    return withOrigin(setting, `${name}: ${setting.value} `);
+  });
+  return own.length === 0 ? undefined : own;
+}
+
+const COLUMNS: readonly Column<Row>[] = [
   {
     title: "Bucket",
     cell: ({ bucket }) =>
@@ -43,23 +75,24 @@ const COLUMNS: readonly Column<Bucket>[] = [
         : html`<a class="mono key" href=${linkTo("keys", bucket)}><b>${bucket}</b></a>`,
   },
   { title: "Two writes at once", cell: twoWrites },
-  {
-    title: "Type",
-    cell: ({ type, cells, writes, feed }) =>
-      [type, cells && `of ${cells}`, writes && `(${writes})`, feed && "with a feed"].filter(Boolean).join(" "),
-  },
-  { title: "Replicas", cell: ({ replication }) => replicationText(replication) },
-  { title: "Reads", cell: ({ consistency }) => consistency?.read },
-  { title: "Writes", cell: ({ consistency }) => consistency?.write },
-  { title: "Hedging", cell: ({ hedge }) => hedge },
+  { title: "Type", cell: typeOf },
+  { title: "Replicas", cell: ({ settings }) => withOrigin(settings.replication) },
+  { title: "Reads", cell: ({ settings }) => withOrigin(settings.read) },
+  { title: "Writes", cell: ({ settings }) => withOrigin(settings.write) },
+  { title: "Hedging", cell: ({ settings }) => withOrigin(settings.hedge) },
+  { title: "TTL", cell: ({ settings }) => withOrigin(settings.ttl) },
+  { title: "Also", cell: othersOf },
 ];
 
-export function Buckets({ cluster }: { readonly cluster: ClusterStatus }): VNode {
-  const named = bucketNames(cluster).map((bucket) => ({ ...settingsOf(cluster, bucket), bucket }));
+export function Buckets(): VNode {
   const lead = "Two programs write the same key at once. What is left? Each bucket has its own answer.";
+  const list = whenLoaded(useReport<BucketsReport>("v1/buckets", BUCKETS_EVERY_MS), ({ buckets, defaults }) =>
+    table("Buckets", [...buckets, { settings: defaults }], COLUMNS),
+  );
   return html`
     ${h(Head, { title: "Buckets" }, lead)}
-    ${table("Buckets", [...named, cluster.defaults], COLUMNS)}
+    ${list}
     ${h(Command, { text: "murmur bucket create orders --type set", why: "adds one" })}
+    ${h(Command, { text: "murmur bucket set orders --read ONE", why: "changes one; a setting without a note is the default" })}
   `;
 }

@@ -84,7 +84,7 @@ function screensOf(live: Live, nodes: readonly NodeView[], headline: Headline, i
 /** The buckets with their indexes, or the index that the address names. */
 function bucketsScreen(cluster: ClusterStatus, [bucket, name]: readonly string[]): VNode {
   if (bucket !== undefined && name !== undefined) return h(IndexScreen, { cluster, bucket, name });
-  return html`${h(Buckets, { cluster })}${h(Indexes, {})}`;
+  return html`${h(Buckets, {})}${h(Indexes, {})}`;
 }
 
 /** One screen, and no word about the cluster. */
