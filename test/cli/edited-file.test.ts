@@ -222,7 +222,46 @@ test("what errors about buckets advise can be done", async (context) => {
   assert.match(await run("changes quiet"), /change its `feed: false`/);
   assert.doesNotMatch(await run("changes tags"), /cluster.yaml/);
   assert.match(await run("find tags byName x"), /a bucket of type set/);
-  edit({ buckets: `{ ${(await run("bucket create tags --type set --read ONE")).split("`")[1]} }` });
-  assert.equal(await restart(), undefined);
+  assert.match(
+    await run((await run("bucket create tags --type set --read ONE")).split(/`(?:murmur )?/)[1] as string),
+    /^0 /,
+  );
   assert.match(await create("tags --type set --read ONE"), /is there already/);
+  await create("hits --type counter");
+  edit({ buckets: `{ ${(await run("bucket create hits --type counter --coalesce 5ms")).split("`")[1]} }` });
+  assert.equal(await restart(), undefined);
+  assert.match(await create("hits --type counter --coalesce 5ms"), /is there already/);
+});
+
+test("a setting overrides the file until it is reset, and list and status say so", async (context) => {
+  const { edit, run, restart, create } = await host(context, {
+    buckets: "{ cache: { ttl: 1h, consistency: { write: QUORUM } } }",
+  });
+  await create("made --hedge p99");
+  await run("put plain k v");
+  assert.match(
+    await run("bucket set cache --ttl 5m --read one --feed"),
+    /^0 cache has read ONE now.*later writes.*feed/s,
+  );
+  assert.match(await run("bucket set plain --write ALL"), /^0 /);
+  edit({ buckets: "{ cache: { ttl: 2h, consistency: { write: QUORUM } } }", hedge: "{ budgetPercent: 3 }" });
+  await restart();
+  assert.match(await run("get cache k --json"), /"level":"ONE"/);
+  assert.match(
+    await run("status"),
+    /^0 All is well.*cache +register +1 +5m.*overrides the cluster file: .*ttl 5m instead of 2h/s,
+  );
+  assert.deepEqual((await run("bucket list")).replace(/ +/g, " ").split("\n").slice(1, 4), [
+    "cache register 1 ONE (set) QUORUM (file) max(p95,2ms) 5m (set) feed on (set)",
+    "made register (created) 1 QUORUM QUORUM p99 (created) none",
+    "plain register 1 QUORUM ALL (set) max(p95,2ms) none",
+  ]);
+  assert.match(await run("bucket list made"), /hedgeBudget +3 +the default/);
+  assert.match(await run("bucket set cache --reset ttl"), /ttl 2h now \(from the cluster file\)/);
+  assert.match(await run("bucket list cache"), /read +ONE +set by a command, instead of QUORUM/);
+  for (const bucket of ["cache", "plain"]) await run(`bucket set ${bucket} --reset`);
+  assert.doesNotMatch(await run("status"), /overrides|plain/);
+  assert.match(await run("log"), /bucket cache: set to read ONE, ttl 5m/);
+  assert.match(await run("bucket list cahce"), /^1 .*did you mean cache/);
+  assert.match(await run("bucket set cache"), /^2 .*give --read/);
 });

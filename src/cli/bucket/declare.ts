@@ -8,7 +8,7 @@ const HEDGE = ["--hedge <policy>", "when a slow read goes to one more replica, s
 const HEDGE_BUDGET = ["--hedge-budget <percent>", "the most additional reads, in percent of all reads"] as const;
 
 export function addBucketCommands(program: Command, onExit: OnExit): void {
-  const bucket = declare(program, "bucket", "create, list, change or empty buckets, while the cluster runs", [
+  const bucket = declare(program, "bucket", "create, list, change, empty or drop buckets, while the cluster runs", [
     "murmur bucket create orders --type set",
     "murmur bucket list",
     "murmur bucket set sessions --ttl 1h",

@@ -18,7 +18,7 @@ import { RaftDriver } from "./driver.js";
 import { hasUnfenced } from "./drop.js";
 import { decode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
-import type { ProposalOutcome } from "./log-api.js";
+import { BEING_FOUNDED, type ProposalOutcome } from "./log-api.js";
 import {
   declaredCommand,
   highestOldBallotUs,
@@ -142,7 +142,7 @@ export class ClusterLog {
   get whyNoState(): string {
     const nodes = this.nodes();
     const absent = this.parts.first.members.flatMap(({ id }) => (nodes.includes(id) ? [] : id));
-    if (absent.length === 0) return "the cluster log is being founded: try again in a moment";
+    if (absent.length === 0) return BEING_FOUNDED;
     return `the cluster gets its log when all members run this release: start or upgrade ${absent.join(", ")}`;
   }
 

@@ -8,6 +8,9 @@ import type { ClusterState, Command, HistoryEntry } from "./state.js";
 
 export type { HistoryEntry };
 
+/** The one `whyNoState` that ends by itself. */
+export const BEING_FOUNDED = "the cluster log is being founded: try again in a moment";
+
 export type ProposalOutcome =
   /** This node has applied the command, and obeys the new state. */
   | { readonly kind: "done" }

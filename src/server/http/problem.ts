@@ -65,7 +65,7 @@ export class Problem {
     readonly detail: string,
     /** More headers for the answer, as a flat list of names and values. */
     readonly headers: readonly string[] = [],
-    readonly counts?: Counts,
+    readonly counts?: Partial<Counts>,
     /** The limits of this node that the request exceeds, by name, so that a client can keep to them. */
     readonly limits?: Partial<Limits>,
   ) {}

@@ -52,6 +52,12 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
     killedBy: [ARRAYS, "waits for all members"],
   },
   {
+    name: "override-beside-earlier-release",
+    defect: "a setting of a bucket is overridden while a member would stop at that command",
+    edits: [{ file: "core/cluster-log/release-refusal.js", find: "!topology.hasHadOverrides", replace: "false" }],
+    killedBy: ["core/cluster-log/overrides.test", "waits for the upgrade of all members"],
+  },
+  {
     name: "query-goes-on-past-the-shortest",
     defect: "a page of a query ends where the longest answer ends",
     edits: [{ file: SCAN, find: ".sort(compare);", replace: ".sort(compare).reverse();" }],

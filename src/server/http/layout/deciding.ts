@@ -4,7 +4,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ClusterLogApi, ProposalOutcome } from "../../../core/cluster-log/log-api.js";
+import { BEING_FOUNDED, type ClusterLogApi, type ProposalOutcome } from "../../../core/cluster-log/log-api.js";
 import { nodesOf, type ProgressReports } from "../../../core/cluster-log/next-command.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type ClusterState, type Command, refusalOf } from "../../../core/cluster-log/state.js";
@@ -118,6 +118,10 @@ export async function decideForAll(call: Decider, choose: Choice): Promise<Clust
 }
 
 async function decideNow(call: AtNode, by: string, choose: Choice, queue: ChangeQueue): Promise<ClusterView | Problem> {
+  const young = call.edge.reports.clusterLog();
+  // A program may create its buckets as soon as a new cluster is ready. A read waits for the first leader.
+  if (young?.state === undefined && young?.whyNoState === BEING_FOUNDED)
+    await new Promise((resolve) => young.read(resolve));
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const view = await freshViewOf(call);
     if (view instanceof Problem) {
@@ -142,7 +146,8 @@ async function decideNow(call: AtNode, by: string, choose: Choice, queue: Change
 export function problemOfOutcome(log: ClusterLogApi, outcome: ProposalOutcome): Problem | undefined {
   if (outcome.kind === "done") return undefined;
   if (outcome.kind === "refused") return conflict(outcome.message);
-  return noMajority(log, "the change may still be made, and `murmur log` will show it");
+  const { code, detail } = noMajority(log, "the change may still be made, and `murmur log` will show it");
+  return new Problem(code, detail, [], { mayHaveApplied: true });
 }
 
 function noMajority({ voters }: ClusterLogApi, effect: string): Problem {

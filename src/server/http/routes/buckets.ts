@@ -18,6 +18,7 @@ import { asInFile, CHANGEABLE_SETTINGS, type GivenSettings } from "../layout/par
 import { badRequest, Problem } from "../problem.js";
 import { quoted } from "../query.js";
 import { BUCKETS, type BucketsReport, CHANGED_BUCKET, type ChangedBucket } from "../reports/bucket-reports.js";
+import { mayExist } from "./drop-bucket.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 type Change = GivenSettings & { readonly reset: readonly Changeable[] | "all" };
@@ -54,7 +55,7 @@ export const BUCKET_ROUTES: readonly Route[] = [
     subject: "a change of a bucket",
     parameters: { ...CHANGEABLE_SETTINGS, reset: RESET },
     answer: { schema: CHANGED_BUCKET },
-    problems: ["bad-request", "forbidden", "conflict", "unavailable"],
+    problems: ["bad-request", "forbidden", "conflict", "bucket-dropped", "unavailable"],
     handle: changeBucket,
   }),
 ];
@@ -71,7 +72,10 @@ async function listBuckets(call: RouteCall): Promise<BucketsReport> {
   const { file } = edge.reports.settings();
   return {
     node: self,
-    buckets: [...names].sort().map((name) => bucketReport(edge, file, name)),
+    buckets: [...names]
+      .filter((name) => !edge.node.isDropped(name))
+      .sort()
+      .map((name) => bucketReport(edge, file, name)),
     defaults: bucketReport(edge, file, "").settings,
     complete: !stored.includes(undefined),
   };
@@ -87,6 +91,10 @@ async function changeBucket(call: RouteCall<Change>): Promise<ChangedBucket | Pr
   if (twice !== undefined) return badRequest(`${twice} is both set and reset: leave out one of the two`);
   let changed = false;
   const view = await decideForAll(call, (before) => {
+    if (edge.node.isDropped(name)) return edge.unknownBucket(name);
+    if (edge.bucket(name).dynamodb !== undefined) {
+      return conflict(`the bucket ${name} belongs to DynamoDB's API, and only that changes its settings`);
+    }
     if (!mayExist(before, name)) {
       return conflict(
         `there is no bucket ${name}: \`murmur bucket create ${name}\` makes it, and takes the same settings`,
@@ -101,13 +109,6 @@ async function changeBucket(call: RouteCall<Change>): Promise<ChangedBucket | Pr
   });
   if (view instanceof Problem) return view;
   return { node: view.self, ...bucketReport(edge, edge.reports.settings().file, name), changed };
-}
-
-function mayExist(view: ClusterView, bucket: string): boolean {
-  const { state, config, reports } = view;
-  if (config.buckets.has(bucket) || state.buckets.has(bucket) || state.topology.features?.has(bucket)) return true;
-  // A node with very many buckets does not name them.
-  return [...reports.keys()].some((node) => factsOf(view, node).buckets?.includes(bucket) !== false);
 }
 
 /** All overrides of a bucket after a change, whose values must pass the rules of a cluster file. */

@@ -2,7 +2,7 @@
  * The cluster's log: what was done, its recovery, and new buckets.
  */
 import { isDeepStrictEqual } from "node:util";
-import type { ClusterLogApi, ProposalOutcome } from "../../../core/cluster-log/log-api.js";
+import { BEING_FOUNDED, type ClusterLogApi, type ProposalOutcome } from "../../../core/cluster-log/log-api.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
 import { CHANGEABLE, changeableOf, settingText } from "../../../core/config/bucket-overrides.js";
@@ -75,7 +75,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
       const { name, read, write, hedge, hedgeBudget, ttl, feed, ...others } = call.query;
       const written = { ...others, ...asInFile({ read, write, hedge, hedgeBudget, ttl }) };
       const refusal = feed ? call.edge.reports.clusterLog()?.alterRefusal : undefined;
-      if (refusal !== undefined) return conflict(refusal);
+      if (refusal !== undefined && refusal !== BEING_FOUNDED) return conflict(refusal);
       const tooEarly =
         others.writes === "agreed" && written.ttl !== undefined ? call.edge.node.expiryRefusal() : undefined;
       if (tooEarly !== undefined) return conflict(tooEarly);

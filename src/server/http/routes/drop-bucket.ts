@@ -41,7 +41,7 @@ export async function dropBucket(call: Decider, bucket: string): Promise<Dropped
   return { node: view.self, bucket, dropped, declared: !node.isDropped(bucket) };
 }
 
-function mayExist(view: ClusterView, bucket: string): boolean {
+export function mayExist(view: ClusterView, bucket: string): boolean {
   const { state, config, reports } = view;
   if (config.buckets.has(bucket) || state.buckets.has(bucket) || state.topology.features?.has(bucket)) return true;
   // A node with very many buckets does not name them.
