@@ -15,7 +15,8 @@ function countsOf(cluster: IndexedCluster): unknown[] {
 
 for (const isAgreed of [false, true]) {
   test(`the counts follow puts, deletes and expiry, and outlast a crash${isAgreed ? ": agreed" : ""}`, () => {
-    const cluster = new IndexedCluster({}, { isAgreed }).build().fill(4);
+    const cluster = new IndexedCluster({}, { isAgreed }).build();
+    for (const n of [0, 1, 2, 3]) cluster.put(`k${n}`, { n });
     cluster.put("k0", { n: 9 });
     cluster.put("k1", { m: 1 });
     cluster.put("k2", undefined);
