@@ -4,7 +4,7 @@
 import { CHANGEABLE } from "../../core/config/bucket-overrides.js";
 import type { CreatedBucket } from "../../server/http/reports/layout-reports.js";
 import { checkBucket } from "../arguments.js";
-import { openClusterLog } from "../cluster-log/requests.js";
+import { openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
@@ -16,7 +16,7 @@ type BucketOptions = ClusterOptions &
 
 export async function createBucket(name: string, options: BucketOptions): Promise<ExitCode> {
   checkBucket(name);
-  const ask = await openClusterLog(options);
+  const ask = await openClusterLog(options, QUEUED_TIMEOUT_MS);
   const settings = Object.fromEntries(SETTINGS.map((setting) => [setting, options[setting]]));
   const clientStamps = options.clientStamps ? "true" : undefined;
   const feed = options.feed ? "true" : undefined;

@@ -4,7 +4,7 @@
 import { CHANGEABLE, type Changeable } from "../../core/config/bucket-overrides.js";
 import type { ChangedBucket } from "../../server/http/reports/bucket-reports.js";
 import type { SwitchedFeed } from "../../server/http/reports/layout-reports.js";
-import { openClusterLog } from "../cluster-log/requests.js";
+import { openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
@@ -38,7 +38,7 @@ export async function setBucket(given: string, options: SetOptions): Promise<Exi
     throw new CommandFailure(EXIT.usage, `give ${flags}; other settings of a bucket are changed in cluster.yaml`);
   }
   const name = await bucketNamed(given, options);
-  const ask = await openClusterLog(options);
+  const ask = await openClusterLog(options, QUEUED_TIMEOUT_MS);
   const set = hasSettings ? await ask<ChangedBucket>("PUT", `/v1/settings/${name}`, query) : undefined;
   const isNamed = (setting: Changeable) =>
     options[setting] !== undefined || reset === "all" || reset?.split(",").includes(setting);

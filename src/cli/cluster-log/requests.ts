@@ -12,6 +12,8 @@ import { CommandFailure, EXIT } from "../exit.js";
 
 /** The timeout is long, because a node waits for a Raft election before it gives up. */
 const ANSWER_TIMEOUT_MS = 20_000;
+/** A change of a bucket may wait behind many others, as when a script creates all its buckets at once. */
+export const QUEUED_TIMEOUT_MS = 60_000;
 
 export type AskClusterLog = <Report>(
   method: ClusterRequest["method"],
@@ -19,8 +21,8 @@ export type AskClusterLog = <Report>(
   query?: ClusterRequest["query"],
 ) => Promise<Report>;
 
-export async function openClusterLog(options: ClusterOptions): Promise<AskClusterLog> {
-  const cluster = await openCluster(options, ANSWER_TIMEOUT_MS);
+export async function openClusterLog(options: ClusterOptions, timeoutMs = ANSWER_TIMEOUT_MS): Promise<AskClusterLog> {
+  const cluster = await openCluster(options, timeoutMs);
   return async <Report>(method: ClusterRequest["method"], path: string, query: ClusterRequest["query"] = {}) => {
     const answer = await cluster.ask({ method, path, query });
     if (answer.status === 200) return jsonOf(answer) as Report;

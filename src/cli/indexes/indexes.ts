@@ -6,7 +6,7 @@ import { INDEX_ELEMENTS_MAX, indexFault, indexNameFault, isOnArray } from "../..
 import type { ChangedIndex, IndexesReport, IndexReport } from "../../server/http/reports/index-reports.js";
 import { list } from "../../util/words.js";
 import { checkBucket } from "../arguments.js";
-import { type AskClusterLog, openClusterLog } from "../cluster-log/requests.js";
+import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { commandLine, grouped, ProgressLine, print, printJson, say, shown, span, table } from "../output/terminal.js";
@@ -32,7 +32,7 @@ export async function createIndex(
   const fields = words.flatMap((word) => word.replace(/,$/, "").split(",")).map((field) => field.trim());
   const fault = indexFault(name, fields);
   if (fault !== undefined) throw usage(fault);
-  const ask = await openClusterLog(options);
+  const ask = await openClusterLog(options, QUEUED_TIMEOUT_MS);
   const created = await ask<ChangedIndex>("PUT", `/v1/indexes/${bucket}/${name}`, { fields: fields.join(",") });
   const subject = `the index ${name} of ${bucket}`;
   say(`${subject} ${created.changed ? "is created" : "is there already, with these fields"}`);
