@@ -67,3 +67,6 @@ export function addressOf(key: number, bucket = BUCKET): Address {
 export function rowBucketOf(key: number): string {
   return isCounterCell(key) ? COUNTER_ROW_BUCKET : ROW_BUCKET;
 }
+
+/** The buckets of drop-clients.ts. */
+export const DROP_BUCKETS = ["recreated", "emptied", "pairs"] as const;

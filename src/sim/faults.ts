@@ -17,8 +17,10 @@ import { DEFAULT_LIMITS } from "../core/config/limits.js";
 import { latticesOf } from "../core/node/buckets.js";
 import type { NodeId } from "../core/ports.js";
 import { ALL_ROWS, bucketOfRow, isSoundRecord } from "../core/replica/rows.js";
+import { publicNameOf } from "../core/ring/generations.js";
 import { unreachable } from "../util/assert.js";
 import type { Random } from "../util/seeded-random.js";
+import { DROP_BUCKETS } from "./cells.js";
 import { ClockHistory } from "./clock-history.js";
 import type { CopyKind, Tail } from "./disk.js";
 import { areEqual, mayDropHints, SIM_ROWS_MAX } from "./invariants.js";
@@ -441,7 +443,8 @@ function damageRow(
   const keys = disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX);
   const key = keys[pick % Math.max(1, keys.length)];
   if (key === undefined) return false;
-  const isUpdated = !latticesOf(cluster.config)(bucketOfRow(key)).blind;
+  const isUpdated =
+    publicNameOf(bucketOfRow(key)) === DROP_BUCKETS[0] || !latticesOf(cluster.config)(bucketOfRow(key)).blind;
   if (kind === "flip-key" && isUpdated && !(isQuiet && areEqual(cluster))) return false;
   losses.onRow(node, kind === "flip-key" ? "unnoticed" : "damaged", key);
   if (kind === "unreadable") disk.damage(key);

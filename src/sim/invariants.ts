@@ -7,9 +7,10 @@ import { DEFAULT_LIMITS } from "../core/config/limits.js";
 import { latticesOf } from "../core/node/buckets.js";
 import { type NodeId, type Row, StorageDamage } from "../core/ports.js";
 import { ALL_ROWS, bucketOfRow, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
+import { publicNameOf } from "../core/ring/generations.js";
 import { type Layout, ownersIn } from "../core/ring/layout.js";
 import { bytesToMapKey, equalBytes } from "../util/bytes.js";
-import { AGREED_BUCKET } from "./cells.js";
+import { AGREED_BUCKET, DROP_BUCKETS } from "./cells.js";
 import type { Shape } from "./script/script.js";
 import { deadRow } from "./script/short-limits.js";
 import type { SimCluster } from "./sim-cluster.js";
@@ -155,8 +156,10 @@ function isFalseLoss(cluster: SimCluster, node: NodeId): boolean {
 export function deadRowOf(cluster: SimCluster): string | undefined {
   const wallMs = cluster.clock.wallMs();
   const latticeOf = latticesOf(cluster.config);
+  // The clients of dropped buckets delete nothing, and their types are not those of the file.
+  const skipped: readonly string[] = [AGREED_BUCKET, ...DROP_BUCKETS];
   for (const node of cluster.ids) {
-    const rows = storedAt(cluster, node)?.filter(({ key }) => bucketOfRow(key) !== AGREED_BUCKET);
+    const rows = storedAt(cluster, node)?.filter(({ key }) => !skipped.includes(publicNameOf(bucketOfRow(key))));
     const dead = deadRow(node, rows ?? [], latticeOf, wallMs);
     if (dead !== undefined) return dead;
   }

@@ -10,6 +10,7 @@ import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import { ROWS_BEFORE_FEED } from "../core/feed/journals.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
+import type { AgreedHost } from "./agreed/load.js";
 import { AgreedClients } from "./agreed-clients.js";
 import { AGREED_BUCKET, addressOf, BUCKET, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
 import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
@@ -20,6 +21,7 @@ import { missingEntry, unlistedKey } from "./checkers/listings.js";
 import { Owners } from "./checkers/owners.js";
 import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
+import { DropClients, dropBuckets } from "./drop-clients.js";
 import { Faults } from "./faults.js";
 import { type FeedReader, startFeedReaders } from "./feed-reader.js";
 import { IndexClients, indexedBuckets } from "./index-clients.js";
@@ -107,6 +109,7 @@ class Simulation {
   private ambush: LeaderAmbush | undefined;
   private agreedClients: AgreedClients | undefined;
   private indexClients: IndexClients | undefined;
+  private dropClients: DropClients | undefined;
   private feedReaders: readonly FeedReader[] = [];
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
   private checkingMs = 0;
@@ -197,6 +200,7 @@ class Simulation {
     if (script.shape.hasAgreedCell === true) this.beginAgreedClients();
     if (script.shape.indexed !== undefined) this.beginIndexClients(script.shape.indexed);
     this.beginFeedReaders();
+    if (script.shape.dropGapMs !== undefined) this.beginDropClients(script.shape.dropGapMs);
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {
       cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));
@@ -235,19 +239,27 @@ class Simulation {
   }
 
   private beginAgreedClients(): void {
+    this.agreedClients = new AgreedClients(this.hostFor("agreed"), this.script.shape);
+    this.agreedClients.start();
+  }
+
+  private beginDropClients(gapMs: number): void {
+    this.dropClients = new DropClients(this.hostFor("drops"), this.script.shape);
+    this.dropClients.tick(gapMs);
+  }
+
+  private hostFor(clients: string): AgreedHost {
     const { cluster, script, noted } = this;
-    const host = {
+    return {
       cluster,
       noted,
-      random: new SimRandom(`${script.seed}/agreed`),
+      random: new SimRandom(`${script.seed}/${clients}`),
       violations: this.checker.violations,
       checks: this.checker.checks,
       clocksOffMs: (sinceMs: number) => this.faults.clocks.offMs(sinceMs),
       serves: (node: NodeId) => this.serves(node),
       say: (line: string) => this.say(line),
     };
-    this.agreedClients = new AgreedClients(host, script.shape);
-    this.agreedClients.start();
   }
 
   private beginIndexClients(bucket: IndexedBucket): void {
@@ -333,13 +345,17 @@ class Simulation {
     for (const reader of this.feedReaders) reader.calmDown();
     this.agreedClients?.stop();
     this.indexClients?.stop();
+    this.dropClients?.stop();
     return this.converge();
   }
 
   /** The cluster has a limited time to end a change of its layout, to converge, and then to collect its tombstones. */
   private converge(): string | undefined {
     const { cluster, script } = this;
-    const whyUnsettled = () => this.operator?.whyUnsettled() ?? this.agreedClients?.whyUnreadable(LAST_DEADLINE_MS);
+    const whyUnsettled = () =>
+      this.operator?.whyUnsettled() ??
+      this.agreedClients?.whyUnreadable(LAST_DEADLINE_MS) ??
+      this.dropClients?.whyUnfinished();
     const unsettled = this.failureAfter(cluster.clock.nowMs(), CHANGE_MS_MAX, whyUnsettled);
     if (unsettled !== undefined) return this.checker.violations[0] ?? unsettled;
     if (cluster.topology.old.version !== cluster.layout.version) this.checker.checks.count("settled");
@@ -453,6 +469,7 @@ class Simulation {
       else failure ??= `${ticket.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
     }
     this.indexClients?.readAll();
+    this.dropClients?.readAll(this.faults.harmed.size > 0 || this.faults.counts.has("damage"));
     this.agreedClients?.readAll(LAST_DEADLINE_MS);
     // A range ends before a cell that cannot be read. A read of the cell itself repairs it, so rows come last.
     failure = this.modelledKeys.readAll(hedge) ?? failure;
@@ -503,7 +520,11 @@ function clusterOf(
     ...listeners,
     bucket: shape.feeds === undefined ? {} : { feed: true },
     // Only a bucket that is declared has a feed.
-    buckets: { ...(shape.feeds && { [BUCKET]: {} }), ...(shape.indexed && indexedBuckets(shape.indexed)) },
+    buckets: {
+      ...(shape.feeds && { [BUCKET]: {} }),
+      ...(shape.indexed && indexedBuckets(shape.indexed)),
+      ...(shape.dropGapMs !== undefined && dropBuckets(shape)),
+    },
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),
       ...(steps.some(({ deed }) => "change" in deed) ? UPDATED_TYPES : []),

@@ -90,3 +90,28 @@ test("new buckets come in node by node while requests go on, and a changed ttl i
   assert.equal(code, 0);
   assert.match(out, /n2 has another setting: buckets\.users\.ttl is none at n1 and 1m at n2\n/);
 });
+
+test("a dropped bucket is gone until it is created, and the line of a declared one changes node by node", async () => {
+  const drop = (name: string) => cluster.command(["bucket", "drop", name, "--yes"]);
+  await cluster.put("n1", "trial", "old", "1");
+  assert.equal((await cluster.command(["bucket", "drop", "trial"], "n\n")).code, 1);
+  assert.match((await drop("trail")).err, /there is no bucket trail/);
+  assert.match((await drop("trial")).err, /bucket trial is dropped/);
+  assert.match((await drop("trial")).err, /was dropped already/);
+  for (const path of ["keys", "keys/old", "changes"]) {
+    const { status, body } = await cluster.call("GET", "n3", `/v1/buckets/trial/${path}`);
+    assert.deepEqual([status, JSON.parse(String(body)).code], [410, "bucket-dropped"]);
+  }
+  assert.equal((await cluster.command(["bucket", "create", "trial", "--writes", "agreed"])).code, 0);
+  assert.equal((await cluster.get("n2", "trial", "old")).status, 404);
+
+  for (const name of ["carts", "visits"]) assert.match((await drop(name)).err, /goes on empty/);
+  assert.equal((await cluster.get("n3", "carts", "ada")).status, 404);
+  const changed = [...BUCKETS.slice(0, 2), "  carts: { writes: agreed }"];
+  await restart("n1", changed);
+  for (const id of cluster.ids) assert.match(String((await cluster.put(id, "carts", "ada", "x")).body), /another type/);
+  for (const id of ["n2", "n3"]) await restart(id, changed);
+  assert.equal((await cluster.put("n1", "carts", "ada", "pen")).status, 204);
+  assert.equal((await addVisit("n1")).status, 410);
+  assert.equal((await cluster.command(["bucket", "create", "visits", "--type", "set"])).code, 0);
+});

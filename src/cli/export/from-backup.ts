@@ -16,6 +16,7 @@ import {
   positionAfter,
   sortOfRow,
 } from "../../core/replica/rows.js";
+import { publicNameOf } from "../../core/ring/generations.js";
 import type { Backup } from "../../server/storage/backup-folder.js";
 import { type BackedUpBucket, bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
 import { Coverage } from "../../server/storage/merged-backup/coverage.js";
@@ -185,7 +186,7 @@ class BackupSource implements ExportSource {
   private refuseName(): never {
     const nearest = nearestName(
       this.name,
-      this.parts.flatMap(({ buckets }) => buckets.map(({ bucket }) => bucket)),
+      this.parts.flatMap(({ buckets }) => buckets.map(({ bucket }) => publicNameOf(bucket))),
     );
     const remedy =
       nearest === undefined || nearest === this.name ? "--at chooses another backup" : `did you mean ${nearest}?`;

@@ -128,7 +128,7 @@ export class Proposer {
 
   /** Begins to decide the requests. `promised` is what the last proposer of this cell has left, if anything. */
   begin(promised: PromisedBallot | undefined): void {
-    if (this.endsAtDrop()) return;
+    if (this.isInDroppedBucket) return this.tryAgain();
     if (promised?.step !== this.acceptors.step || this.isSent) return this.tryAgain();
     // Acceptors check only ballots against their clocks. Under the old ballot they would take a version from a wrong
     // clock, and then refuse all later ballots, which must be above that version.
@@ -184,13 +184,17 @@ export class Proposer {
     });
   }
 
+  private get isInDroppedBucket(): boolean {
+    const { topology } = this.parts.ring;
+    return topology.drops !== undefined && isDropped(topology, bucketOfRow(this.row));
+  }
+
   /**
    * Refuses new values, locks and commits in a dropped bucket, and returns whether no request is left. Acceptors that
    * know of the drop refuse a proposer that does not, by its step.
    */
   private endsAtDrop(): boolean {
-    const { topology } = this.parts.ring;
-    if (topology.drops === undefined || !isDropped(topology, bucketOfRow(this.row))) return false;
+    if (!this.isInDroppedBucket) return false;
     const isNew = ({ request }: QueuedRequest) => request.op !== undefined || request.step?.kind === "lock";
     for (const waiting of this.waiting.filter(isNew)) waiting.reply(this.failure("failed", waiting, DROPPED));
     this.waiting = this.waiting.filter((waiting) => !isNew(waiting));
@@ -218,6 +222,8 @@ export class Proposer {
     const own = this.sent.find((sent) => current !== undefined && compareStamps(sent.ballot, current.stamp) === 0);
     const { state, answers } = own ?? judgeAll(current, this.waiting, this.judgingContextOf(ballot));
     if (own === undefined && state !== undefined && state !== current) this.accept(state, answers);
+    // An owner outside of this majority may wait for a decision above the commit that it alone has accepted.
+    else if (this.isInDroppedBucket) this.accept(confirmed(current, ballot), answers);
     else if (isDecided && !this.isSent) this.finish(answers);
     else this.accept(confirmed(current, ballot), answers);
   }

@@ -30,6 +30,7 @@ import {
 import type { Content, View } from "../crdt/lattice.js";
 import type { LostData } from "../replica/lost-data.js";
 import { keyOfRow, positionAfter, sortOfRow } from "../replica/rows.js";
+import { publicNameOf } from "../ring/generations.js";
 import type { IndexEntries, KeptIndex } from "./index-entries.js";
 import { type Candidate, type IndexScanParts, type JoinedEntries, scanIndex } from "./index-scan.js";
 import { boundsOf, type IndexQuery, jsonOfContent, matches, type TermBounds, termOf } from "./terms.js";
@@ -76,7 +77,7 @@ export function find(parts: FindParts, request: FindRequest, done: (outcome: Fin
   if (refusal !== undefined) return refuse(refusal);
   const index = parts.indexEntries.indexesOf(bucket).find(({ name }) => name === request.index);
   if (index === undefined) {
-    const detail = `the bucket ${bucket} has no index ${request.index}: \`murmur index list\` shows the indexes`;
+    const detail = `the bucket ${publicNameOf(bucket)} has no index ${request.index}: \`murmur index list\` shows the indexes`;
     return refuse(failureBeforeSending("no-such-index", level, detail));
   }
   if (parts.lostData.coversAnyOf(parts.ring.placementOf(bucket))) {

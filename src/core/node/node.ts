@@ -492,7 +492,7 @@ export class Node implements NodeApi {
   }
 
   waitedFor(scope: RequestScope, sinceMs: number): readonly ReplicaWait[] {
-    return this.parts.network.rpc.waits(callFilterOf(scope, this.ring), sinceMs);
+    return this.parts.network.rpc.waits(callFilterOf(this.stored(scope), this.ring), sinceMs);
   }
 
   /** The keys with the most requests to this node, the hottest first. */

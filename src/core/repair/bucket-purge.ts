@@ -25,6 +25,8 @@ export class BucketPurge implements Job {
   private readonly job: JobRun;
   /** The placements of the generations that may have records here, by stored name. */
   private readonly queue = new Map<string, number>();
+  /** The pause after the last walk of each generation that has met unreadable records. */
+  private readonly retryMs = new Map<string, number>();
   private walk: BucketWalk | undefined;
 
   constructor(private readonly parts: BucketPurgeParts) {
@@ -98,8 +100,12 @@ export class BucketPurge implements Job {
     this.queue.delete(bucket);
     if (hasGaps) {
       this.queue.set(bucket, placement);
-      return step.end(blocked(UNTIL_REPAIRED, this.parts.limits.healRetryMs));
+      const { healRetryMs, healRetryMsMax } = this.parts.limits;
+      const pauseMs = Math.min(healRetryMsMax, 2 * (this.retryMs.get(bucket) ?? healRetryMs));
+      this.retryMs.set(bucket, pauseMs);
+      return step.end(this.retryMs.size < this.queue.size ? busy() : blocked(UNTIL_REPAIRED, pauseMs));
     }
+    this.retryMs.delete(bucket);
     this.parts.replica.buckets.forget(bucket);
     step.end(this.queue.size === 0 ? done() : busy());
   }

@@ -12,6 +12,7 @@ import { cellOf, counterCellOf, isCell } from "../cells.js";
 import { SimRandom } from "../random.js";
 import { withAgreedClients } from "./draw-agreed.js";
 import { type DrawnChanges, drawChanges, FIRST_KEY, withCoalescing, withExpiry, withIds } from "./draw-changes.js";
+import { withDrops } from "./draw-drops.js";
 import {
   DATACENTER_CUT,
   drawFaults,
@@ -70,7 +71,11 @@ export function drawScript(seed: number): Script {
   const script = withSmallSegments(random.fork("segments"), { seed, shape: scrubbed, hedge, swarm, steps });
   const whole = changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
   const followed = withFeeds(random.fork("feed readers"), withIndex(random.fork("secondary index"), whole, durationMs));
-  return withAgreedClients(random.fork("agreed clients"), followed, durationMs);
+  return withAgreedClients(
+    random.fork("agreed clients"),
+    withDrops(random.fork("drops"), followed, durationMs),
+    durationMs,
+  );
 }
 
 const HEDGES: readonly HedgePolicy[] = [

@@ -32,6 +32,8 @@ export interface Shape {
   readonly reservations?: AgreedTraffic;
   /** The bucket with a secondary index, in runs that have one (index-clients.ts). */
   readonly indexed?: IndexedBucket;
+  /** The mean time between the requests of drop-clients.ts, in runs that drop buckets. */
+  readonly dropGapMs?: number;
   /** Set if all buckets have feeds, which readers follow (feed-reader.ts). */
   readonly feeds?: FeedReading;
   readonly datacenters: number;

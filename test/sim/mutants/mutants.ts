@@ -6,6 +6,7 @@ import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
 import { DEAD_VALUE_MUTANTS } from "./dead-value-mutants.js";
 import { DIRECTORY_MUTANTS } from "./directory-mutants.js";
+import { DROP_MUTANTS } from "./drop-mutants.js";
 import { EXPIRY_MUTANTS } from "./expiry-mutants.js";
 import { EXPRESSION_MUTANTS } from "./expression-mutants.js";
 import { FEED_MUTANTS } from "./feed-mutants.js";
@@ -56,6 +57,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPIRY_MUTANTS,
   ...EXPRESSION_MUTANTS,
   ...HOLD_MUTANTS,
+  ...DROP_MUTANTS,
   ...SLOW_MUTANTS,
   ...BACKUP_EXPORT_MUTANTS,
   ...FEED_MUTANTS,

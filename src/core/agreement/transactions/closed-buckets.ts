@@ -2,23 +2,24 @@
  * Finishes the transactions whose first key lies in a closed generation (core/ring/generations.ts). Once all members have
  * done so, the generation is forgotten, and each lock that still points into it is aborted.
  *
- * No new commit is made in a closed generation. So a cell is finished here when its row has no record of a commit, and
- * its acceptor nothing later than the row: whatever this node once accepted is then cleared, or can never be decided.
+ * No new commit is made in a closed generation. So a cell is finished here when it has no record of a commit, and its
+ * row has caught up with what the acceptor had: whatever this node once accepted is then cleared, or can never be decided.
  */
 
 import { bytesToMapKey } from "../../../util/bytes.js";
 import { agreed } from "../../crdt/agreed.js";
-import { compareStamps } from "../../crdt/stamp.js";
+import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import { blocked, busy, done, idle, type Job, type Step, UNTIL_REPAIRED } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
-import type { Read } from "../../ports.js";
+import type { Read, Row } from "../../ports.js";
 import type { SyncParts } from "../../repair/blocks.js";
-import { agreementKeyOf, rowOfAgreementKey } from "../../replica/acceptor.js";
+import { isPossibleRow } from "../../repair/scrub.js";
+import { rowOfAgreementKey } from "../../replica/acceptor.js";
 import { BucketWalk, type BucketWalkParts } from "../../replica/bucket-walk.js";
 import { unlessDamaged, unlessUnusable } from "../../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../../replica/derived.js";
 import { isPageRow } from "../../replica/page-rows.js";
-import { isRow } from "../../replica/rows.js";
+import { ownsAt } from "../../replica/readiness.js";
 
 type ClosedBucketsParts = BucketWalkParts &
   Pick<SyncParts, "storage" | "ring" | "jobs" | "replica"> & {
@@ -30,11 +31,19 @@ interface Closing {
   /** The search for unfinished cells, once it has begun. */
   walk: BucketWalk | undefined;
   /** The cells that may be unfinished, by map key. */
-  readonly open: Map<string, Uint8Array>;
+  readonly open: Map<string, Cell>;
+}
+
+interface Cell {
+  readonly row: Uint8Array;
+  /** The ballot that the row has to reach, if any. */
+  readonly ballot: Stamp | undefined;
 }
 
 const SETTLED_PER_STEP = 64;
-const SETTLE_PAUSE_MS = 500;
+const SETTLE_PAUSE_MS = 1000;
+/** A walk that has met unreadable records waits for the time of so many repairs. */
+const GAP_RETRIES = 30;
 const UNTIL_FINISHED =
   "the transactions of a dropped bucket are finished, which needs a majority for each of their keys";
 
@@ -74,9 +83,10 @@ export class ClosedBuckets implements Job, Deriver {
 
   /** A record may arrive behind the walk, from a replica that then loses its disk or its partition. */
   derive({ bucket, row, after }: RecordChange): void {
-    if (isPageRow(row) || decoded(after)?.slot?.kind !== "record") return;
-    this.closing.get(bucket)?.open.set(bytesToMapKey(row), row);
-    this.job.wake();
+    const state = isPageRow(row) ? undefined : decoded(after);
+    if (state?.slot?.kind !== "record") return;
+    const { open } = this.closing.get(bucket) as Closing;
+    if (add(open, { row, ballot: state.stamp })) this.job.wake();
   }
 
   onCommitted(): void {}
@@ -107,44 +117,62 @@ export class ClosedBuckets implements Job, Deriver {
         return busy();
       });
     }
-    const rows = walk.next().map(({ key }) => rowOfAgreementKey(key));
-    step.count(rows.length);
-    for (const row of rows) if (isRow(row) && !isPageRow(row) && this.isOpen(row)) open.set(bytesToMapKey(row), row);
-    if (walk.hasGaps) closing.walk = undefined;
-    step.end(walk.hasGaps ? blocked(UNTIL_REPAIRED, limits.healRetryMs) : busy());
+    const records = walk.next();
+    step.count(records.length);
+    for (const record of records) {
+      const row = rowOfAgreementKey(record.key);
+      if (!isPossibleRow(ring, row) || isPageRow(row)) continue;
+      const cell = { row, ballot: ballotIn(record) };
+      if (this.isOpen(cell)) add(open, cell);
+    }
+    if (!walk.hasGaps) return step.end(busy());
+    // The other generations come first.
+    this.closing.delete(bucket);
+    this.closing.set(bucket, { walk: undefined, open });
+    step.end(blocked(UNTIL_REPAIRED, GAP_RETRIES * limits.healRetryMs));
   }
 
   private settleSome(step: Step): void {
     let settled = 0;
     for (const { open } of this.closing.values()) {
-      for (const [name, row] of [...open].slice(0, SETTLED_PER_STEP)) {
+      for (const [name, cell] of [...open].slice(0, SETTLED_PER_STEP)) {
         open.delete(name);
-        if (!this.isOpen(row)) continue;
+        if (!this.isOpen(cell)) continue;
         // The cell goes to the end, so that those without a majority do not hold up the others.
-        open.set(name, row);
+        open.set(name, cell);
         settled++;
-        this.parts.settle(row);
+        this.parts.settle(cell.row);
       }
     }
     if (settled > 0) step.end(blocked(UNTIL_FINISHED, SETTLE_PAUSE_MS));
     else step.end(this.finished.length < this.closing.size ? busy() : done());
   }
 
-  private isOpen(row: Uint8Array): boolean {
-    const { storage, replica } = this.parts;
-    const stored = replica.latestRow(row);
+  private isOpen({ row, ballot }: Cell): boolean {
+    // The present owners have copied the cell, and report on it.
+    if (!ownsAt(this.parts.ring, row)) return false;
+    const stored = this.parts.replica.latestRow(row);
     // The row is damaged, and is being fetched from the other replicas.
     if (stored === undefined) return true;
     const decided = decoded(stored.state);
-    if (decided?.slot?.kind === "record") return true;
-    const key = agreementKeyOf(row);
-    // An acceptor whose record is damaged stays silent about the cell, so nothing in that record can be decided any more.
-    const accepted = unlessDamaged(() => {
-      const record = storage.latest(key);
-      return decoded(record && stateInRecord(key, record));
-    }, undefined);
-    return accepted !== undefined && (decided === undefined || compareStamps(accepted.stamp, decided.stamp) > 0);
+    return decided?.slot?.kind === "record" || isAbove(ballot, decided?.stamp);
   }
+}
+
+/** An acceptor whose record is damaged stays silent about the cell, so nothing in that record can be decided any more. */
+function ballotIn({ key, value }: Row): Stamp | undefined {
+  return unlessDamaged(() => decoded(stateInRecord(key, value))?.stamp, undefined);
+}
+
+/** Returns whether the cell is new among the open ones. */
+function add(open: Closing["open"], cell: Cell): boolean {
+  const known = open.get(bytesToMapKey(cell.row));
+  if (!isAbove(known?.ballot, cell.ballot)) open.set(bytesToMapKey(cell.row), cell);
+  return known === undefined;
+}
+
+function isAbove(a: Stamp | undefined, b: Stamp | undefined): boolean {
+  return a !== undefined && (b === undefined || compareStamps(a, b) > 0);
 }
 
 /** A node whose cluster file gave the bucket another type may have rows that are no agreed states. */

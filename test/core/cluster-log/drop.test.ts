@@ -1,0 +1,344 @@
+/** The drop of a bucket in whole simulated clusters. test/sim/mutants/drop-mutants.ts removes each guard in turn. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { DISPOSED_MAX } from "../../../src/core/cluster-log/drop.js";
+import { apply, type ClusterState, type Command } from "../../../src/core/cluster-log/state.js";
+import type { BucketConfig } from "../../../src/core/config/cluster.js";
+import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
+import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
+import type { ChangesOutcome } from "../../../src/core/feed/feed-api.js";
+import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
+import { bucketOfRow, SPACE } from "../../../src/core/replica/rows.js";
+import { awaitsFence, isForgotten, storedNameOf } from "../../../src/core/ring/generations.js";
+import type { Message } from "../../../src/core/rpc/messages.js";
+import { whyDiverged } from "../../../src/sim/invariants.js";
+import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
+import { utf8 } from "../../../src/util/bytes.js";
+import { tokenOf } from "../../../src/util/hash.js";
+import {
+  BUCKET,
+  kindOf,
+  putOf,
+  QUORUM,
+  TransactionCluster,
+  textIn,
+} from "../agreement/transactions/transaction-cluster.js";
+import { clusterLogOf, planOf, propose, stateOf } from "./logged-cluster.js";
+
+const TRIAL = "trial";
+const AGREED = { buckets: { [TRIAL]: { isAgreed: true }, [BUCKET]: { isAgreed: true } } };
+/** n4 owns no keys, so all its messages cross the network. */
+const WITH_COORDINATOR = { ...AGREED, nodes: 4, spares: 1 };
+/** The key with the lowest token has the outcome of a transaction. */
+const [FIRST, LEFT, RIGHT] = ["a", "b", "c"].sort((a, b) => Number(tokenOf(utf8(a)) - tokenOf(utf8(b)))) as [
+  string,
+  string,
+  string,
+];
+const WRITES = [putOf(FIRST, "new", { bucket: TRIAL }), putOf(LEFT, "new"), putOf(RIGHT, "new")];
+
+const isStep = (message: Message, kind: string) => message.kind === "propose" && message.step?.kind === kind;
+
+class Scene extends TransactionCluster {
+  constructor(options: Partial<SimClusterOptions> = {}) {
+    super({ hasLog: true, bucket: {}, partitions: 4, ...options });
+    this.startAll();
+    this.runUntil(() => this.ids.every((id) => clusterLogOf(this, id).voters.length === 3));
+    this.run(1000);
+  }
+
+  order(command: Command, at = "n1"): void {
+    assert.deepEqual(propose(this, at, command), { kind: "done" });
+    this.run(20);
+  }
+
+  drop(at = "n1"): void {
+    this.order(this.member(at).dropCommand(TRIAL), at);
+  }
+
+  create(settings: Partial<BucketConfig> = {}): void {
+    this.order({ kind: "bucket", name: TRIAL, settings: { ...this.config.defaults, ...settings } });
+  }
+
+  set(key: string, more: Partial<WriteRequest> = {}, at = "n1"): WriteOutcome {
+    return this.put(at, key, "value", { bucket: TRIAL, ...more });
+  }
+
+  fill(count: number, more: Partial<WriteRequest> = {}): void {
+    for (let index = 0; index < count; index++) assert.ok(this.set(`k${index}`, more).ok);
+  }
+
+  keys(at = "n1"): string[] {
+    const page = this.list(at, { ...QUORUM, bucket: TRIAL, after: undefined, keysMax: 100 });
+    assert.ok(page.ok);
+    return page.keys.map((key) => Buffer.from(key).toString());
+  }
+
+  /** The storage keys of one space. */
+  stored(node: string, space: number = SPACE.rows): Uint8Array[] {
+    return this.disk(node).keys(Uint8Array.of(space, 0), Uint8Array.of(space + 1), 10_000);
+  }
+
+  /** The rows and agreements of the first generation, on all disks. */
+  get oldRecords(): number {
+    const all = this.ids.flatMap((node) => [...this.stored(node), ...this.stored(node, SPACE.agreements)]);
+    return all.filter((key) => bucketOfRow(key) === TRIAL).length;
+  }
+
+  get isForgotten(): boolean {
+    return isForgotten(this.member("n1").ring.topology, TRIAL);
+  }
+
+  awaitFence(): void {
+    this.runUntil(() => !awaitsFence(this.member("n1").ring.topology.drops, TRIAL));
+  }
+
+  pair(): (string | undefined)[] {
+    return [LEFT, RIGHT].map((key) => {
+      const outcome = this.get("n1", key);
+      return outcome.ok ? textIn(outcome.view) : outcome.failure.detail;
+    });
+  }
+}
+
+test("no old row returns by a hint, a late node or a restored disk, and no new row is purged", () => {
+  const scene = new Scene({ limits: { scanRowsMax: 16 } });
+  scene.fill(30);
+  scene.disk("n2").copy();
+  scene.crash("n3");
+  scene.fill(5);
+  scene.run(5000);
+  scene.drop();
+  assert.equal(kindOf(scene.set("k0")), "unavailable", "the name does not become an undeclared bucket");
+  scene.create({ type: "counter" });
+  assert.deepEqual(scene.keys(), []);
+  assert.ok(scene.set("k0", { op: { kind: "add", by: 7 } }).ok);
+  scene.start("n3");
+  scene.run(10_000);
+  assert.deepEqual([scene.oldRecords, whyDiverged(scene)], [0, undefined]);
+  scene.crash("n2");
+  scene.disk("n2").restore("files");
+  scene.start("n2");
+  scene.run(10_000);
+  assert.deepEqual([scene.oldRecords, whyDiverged(scene), scene.keys("n2")], [0, undefined, ["k0"]]);
+  for (const node of scene.ids) {
+    assert.deepEqual([scene.stored(node).length, scene.stored(node, SPACE.directory).length], [1, 1]);
+    assert.deepEqual(requiredAbilitiesIn(scene.storage(node)), ["drop"]);
+  }
+});
+
+test("the purge reads only its own bucket, and goes on after a kill, through a wide row and past damage", () => {
+  const scene = new Scene({ limits: { scanRowsMax: 16 }, buckets: { [TRIAL]: { type: "row", cells: "register" } } });
+  scene.fill(60, { bucket: "other" });
+  for (let index = 0; index < 80; index++) scene.set("wide", { sort: utf8(`c${index}`) });
+  const rowsOf = (bucket: string) => scene.stored("n1").filter((row) => bucketOfRow(row) === bucket);
+  scene.disk("n1").flip(rowsOf(TRIAL)[70] as Uint8Array, 3);
+  const storage = scene.storage("n3");
+  const scan = storage.scan.bind(storage);
+  let others = 0;
+  storage.scan = (...bounds) => {
+    const rows = scan(...bounds);
+    if (bounds[2] <= 4) others += rows.filter(({ key }) => bucketOfRow(key) === "other").length;
+    return rows;
+  };
+  propose(scene, "n1", scene.member("n1").dropCommand(TRIAL));
+  scene.runUntil(() => rowsOf(TRIAL).length < 80);
+  scene.crash("n1");
+  scene.start("n1");
+  scene.run(500);
+  assert.deepEqual([others, scene.stored("n3").length], [0, 60]);
+  scene.runUntil(() => scene.oldRecords === 0);
+  scene.run(10_000);
+  assert.deepEqual([rowsOf("other").length, whyDiverged(scene)], [60, undefined]);
+});
+
+test("a coordinator that hears of the drop late acknowledges no write into the old generation", () => {
+  const scene = new Scene({ nodes: 4, spares: 1, buckets: { [TRIAL]: {} } });
+  scene.network.partition([["n4"], scene.members]);
+  scene.drop();
+  scene.network.heal();
+  assert.equal(kindOf(scene.set("late", {}, "n4")), "unavailable");
+  scene.run(100);
+  const outcomes: WriteOutcome[] = [];
+  scene.network.distanceMs = (_, to) => (to === "n4" ? 50 : 0);
+  scene.detain(({ kind }) => kind === "merge-reply", 300);
+  const write = { ...putOf("slow", "", { bucket: TRIAL }), ...QUORUM, context: EMPTY_CONTEXT };
+  scene.member("n4").batch({ reads: [], writes: [write] }, ({ writes }) => outcomes.push(...writes));
+  scene.drop();
+  scene.run(1000);
+  assert.deepEqual(outcomes.map(kindOf), ["unavailable"]);
+});
+
+test("a declared bucket goes on empty, with a new feed and a new index, also while a node is down", () => {
+  const scene = new Scene({ buckets: { [TRIAL]: { feed: true, indexes: { byN: ["n"] } } } });
+  scene.runUntil(() => scene.ids.every((id) => scene.member(id).indexStatus()[0]?.isBuilt));
+  const changes = (after?: string) =>
+    scene.outcomeOf<ChangesOutcome>((done) =>
+      scene.member("n1").changes({ ...QUORUM, bucket: TRIAL, after, limit: 9, waitMs: 0 }, done),
+    );
+  const before = changes();
+  assert.ok(before.ok && scene.put("n1", "old", '{"n":1}', { bucket: TRIAL }).ok);
+  scene.crash("n3");
+  scene.drop();
+  scene.run(5000);
+  assert.match(JSON.stringify(changes(before.next)), /cursor-expired/);
+  const after = changes();
+  assert.ok(after.ok && scene.put("n1", "new", '{"n":1}', { bucket: TRIAL }).ok);
+  const page = changes(after.next);
+  assert.equal(page.ok && page.changes.length, 1);
+  const found = scene.find("n1", {
+    ...QUORUM,
+    bucket: TRIAL,
+    index: "byN",
+    query: { equal: [1] },
+    itemsMax: 9,
+    isReverse: false,
+    after: undefined,
+  });
+  assert.deepEqual(found.ok ? found.items.map(({ key }) => Buffer.from(key).toString()) : found.failure, ["new"]);
+  assert.deepEqual([scene.member("n1").indexStatus()[0]?.bucket, scene.member("n1").storedBuckets()], [TRIAL, [TRIAL]]);
+});
+
+for (const [before, value] of [
+  ["resolve", "new"],
+  ["decide", undefined],
+] as const) {
+  test(`a transaction that was left before its step ${before} ends whole when its first key is dropped`, () => {
+    const scene = new Scene(WITH_COORDINATOR);
+    scene.abandon("n4", before, { writes: WRITES });
+    scene.drop();
+    scene.run(10_000);
+    assert.deepEqual([scene.pair(), scene.isForgotten, scene.oldRecords], [[value, value], true, 0]);
+  });
+}
+
+test("a commit is completed although one of its locks was dropped", () => {
+  const scene = new Scene(WITH_COORDINATOR);
+  scene.abandon("n4", "resolve", { writes: [putOf(FIRST, "new"), putOf(LEFT, "new", { bucket: TRIAL })] });
+  scene.drop();
+  scene.runUntil(() => scene.isForgotten);
+  assert.equal(kindOf(scene.transact("n1", { writes: [putOf(FIRST, "next"), putOf(RIGHT, "next")] })), "ok");
+});
+
+test("an agreed bucket is forgotten only when all members have reported, or are removed as dead", () => {
+  const scene = new Scene(WITH_COORDINATOR);
+  scene.fill(3);
+  scene.crash("n3");
+  scene.drop();
+  scene.run(10_000);
+  assert.deepEqual([scene.keys(), kindOf(scene.set("new")), scene.isForgotten], [[], "ok", false]);
+  scene.order(planOf(scene, "n1", ["n1", "n2", "n4"], ["n3"]));
+  scene.runUntil(() => scene.isForgotten, 200_000);
+  assert.deepEqual(scene.keys(), ["new"]);
+});
+
+test("a member does not report while it has a commit that is only accepted", () => {
+  const scene = new Scene(WITH_COORDINATOR);
+  let isDecided = false;
+  const heal = scene.lose((message) => {
+    isDecided ||= isStep(message, "decide");
+    return isDecided && message.kind === "accept";
+  });
+  scene.begin("n4", { writes: WRITES });
+  scene.run(100);
+  scene.drop();
+  scene.run(10_000);
+  assert.deepEqual([isDecided, scene.isForgotten], [true, false]);
+  heal();
+  scene.runUntil(() => scene.isForgotten);
+  assert.equal(new Set(scene.pair()).size, 1);
+});
+
+test("an unfinished commit in a closed bucket moves with its partition", () => {
+  const scene = new Scene(WITH_COORDINATOR);
+  scene.abandon("n4", "resolve", { writes: WRITES });
+  const heal = scene.lose(({ kind }) => kind === "accept");
+  scene.drop();
+  scene.order(planOf(scene, "n1", ["n1", "n2", "n3", "n4"], [], 2));
+  scene.runUntil(() => scene.topology.phase === "stable" && scene.topology.leaving.length === 0, 200_000);
+  assert.equal(scene.isForgotten, false);
+  heal();
+  scene.run(15_000);
+  assert.deepEqual([scene.isForgotten, scene.pair(), scene.oldRecords], [true, ["new", "new"], 0]);
+});
+
+test("a proposer makes no commit after the drop, though it was asked before", () => {
+  const scene = new Scene(WITH_COORDINATOR);
+  const heal = scene.lose(
+    (message) => message.kind === "prepare" && message.rows.some(({ row }) => bucketOfRow(row) === TRIAL),
+  );
+  scene.begin("n4", { writes: WRITES, deadlineMs: 10_000 });
+  scene.run(100);
+  scene.drop();
+  heal();
+  scene.run(3000);
+  assert.deepEqual(scene.pair(), [undefined, undefined]);
+});
+
+test("acceptors refuse the commit of a proposer that has not heard of the drop", () => {
+  const scene = new Scene(AGREED);
+  const late = scene.ids.findLast((id) => id !== clusterLogOf(scene, "n1").leader) as string;
+  const { ring } = scene.member(late);
+  const isLed = (key: string) => ring.ownersOf(0, ring.partitionOf(tokenOf(utf8(key))))[0] === late;
+  const key = [..."abcdefghijklmnop"].find(isLed) as string;
+  ring.follow = () => {};
+  scene.drop();
+  assert.notEqual(kindOf(scene.transact(late, { writes: [putOf(key, "new", { bucket: TRIAL })] })), "ok");
+});
+
+for (const way of ["put", "transaction"]) {
+  test(`the fencing token of a ${way} rises across a drop, whatever the clocks say`, () => {
+    const clock = (index: number) => ({ offsetMs: index === 3 ? 4000 : 0 });
+    const scene = new Scene({ ...WITH_COORDINATOR, clock, limits: { clockSkewMsMax: 10_000 } });
+    scene.set("lock");
+    // Under the ballot that the first write has left, this version is above all that acceptors have promised.
+    const old = scene.set("lock", {}, "n4");
+    const heal = scene.lose(({ kind }) => kind === "log-ask");
+    scene.drop();
+    assert.equal(kindOf(scene.set("lock")), "unavailable");
+    heal();
+    scene.awaitFence();
+    const next =
+      way === "put" ? scene.set("lock") : scene.transact("n1", { writes: [putOf("lock", "", { bucket: TRIAL })] });
+    assert.ok(old.ok && next.ok && highestTimeUs(next.context) > highestTimeUs(old.context));
+  });
+}
+
+test("a call that is repeated after the drop of its first key does not count twice", () => {
+  const scene = new Scene(AGREED);
+  const id = { id: new Uint8Array(ID_BYTES), body: new Uint8Array(BODY_BYTES) };
+  const call = { id, writes: WRITES, beganMs: scene.clock.wallMs() };
+  assert.ok(scene.transact("n1", call).ok && scene.put("n1", LEFT, "later").ok);
+  scene.drop();
+  scene.awaitFence();
+  const again = scene.transact("n1", call);
+  assert.deepEqual([again.ok || again.failure.mayHaveApplied, scene.pair()], [true, ["later", "new"]]);
+});
+
+test("a drop waits for the end of an upgrade, and disposable names leave a bounded state", () => {
+  const scene = new Scene();
+  scene.network.lacking.set("n3", ["drop"]);
+  assert.match(
+    JSON.stringify(propose(scene, "n1", scene.member("n1").dropCommand(TRIAL))),
+    /earlier release runs on n3/,
+  );
+  const after = (state: ClusterState, command: Command) =>
+    apply(state, { ...command, after: state.revision, by: "", atMs: 0 }) as ClusterState;
+  const create = (state: ClusterState, name: string) =>
+    after(state, { kind: "bucket", name, settings: scene.config.defaults, isDisposable: true });
+  let state = create(stateOf(scene, "n1"), "kept");
+  const stored = [storedNameOf(state.topology.drops, "kept")];
+  for (let index = 0; index < DISPOSED_MAX + 2; index++) {
+    state = create(state, `t${index}`);
+    stored.push(storedNameOf(state.topology.drops, `t${index}`));
+    state = after(state, scene.member("n1").dropCommand(`t${index}`));
+  }
+  const { topology } = state;
+  const coming = `t0#${topology.step + 2}`;
+  assert.equal(topology.drops?.generations.size, DISPOSED_MAX + 1);
+  assert.deepEqual(
+    [...stored, coming].filter((name) => !isForgotten(topology, name)),
+    [stored[0], coming],
+  );
+});
