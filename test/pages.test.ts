@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
-import { z } from "zod";
+import { parse, parseDocument } from "yaml";
 import * as client from "../src/client/client.js";
+import { parseClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { clusterShape } from "../src/server/cluster-file/schema.js";
-import { PROBLEMS } from "../src/server/http/problem.js";
 import { METRICS, type Metric } from "../src/server/system/metrics.js";
 import { pageText, ROOT, renewed, TABLES } from "./pages.js";
-import { keysOf } from "./released-names.js";
+import { settings } from "./reference/settings.js";
 
 for (const page of Object.keys(TABLES)) {
   test(`${page} has the tables that the code makes`, () => {
@@ -35,21 +35,45 @@ test("docs/reference/client.md has each method of a bucket, and each class that 
   assert.deepEqual(missing, []);
 });
 
-test("docs/reference/configuration.md has each key of a cluster file, and no others", () => {
-  const named = [...pageText("docs/reference/configuration.md").matchAll(/^\| `([^`]+)` \| /gm)].map(
-    ([, key]) => key as string,
+test("docs/reference/client.md shows a method with the options that it inherits, and without helper types", () => {
+  const page = pageText("docs/reference/client.md");
+  const optionsOf = (method: string): string[] => {
+    const section = page.split("\n### ").find((each) => each.startsWith(`${method}\n`)) ?? "";
+    return section.match(/(?<=^\| (`\w+`, )*`)\w+/gm) ?? [];
+  };
+  const missing = ["ttl", "fence", "sort", "timeoutMs", "consistency"].filter(
+    (name) => !optionsOf("bucket.put").includes(name),
   );
-  const { defaults, ...others } = clusterShape.shape;
-  assert.equal(defaults, others.buckets.unwrap().unwrap().valueType, "defaults has the keys of a bucket");
-  assert.deepEqual(named.toSorted(), keysOf(z.object(others), "").toSorted());
+  assert.deepEqual(missing, []);
+  assert.deepEqual(
+    optionsOf("bucket.getMany"),
+    optionsOf("bucket.get").filter((name) => name !== "sort"),
+  );
+  assert.deepEqual(optionsOf("db.publish"), ["timeoutMs", "signal"]);
+  assert.ok(optionsOf("db.bucket").includes("schema"));
+  assert.equal(page.match(/^### (\w+Options|Single\w*|WithValue|Abort)$/gm), null);
 });
 
-test("docs/reference/http.md has each code of a problem with its status, and no others", () => {
-  const told = [...pageText("docs/reference/http.md").matchAll(/^\| (\d{3}) \| (\S+) \| /gm)].map(
-    ([, status, code]) => `${status} ${code}`,
+test("a default that docs/reference/configuration.md names is what a file without that key gets", () => {
+  const text = "{ cluster: demo, nodes: [{ id: n1, host: 127.0.0.1, http: 1, peer: 2 }], buckets: { NAME: {} } }";
+  const effectOf = (file: string): unknown => {
+    const config = parseClusterFile(file, "cluster.yaml");
+    assert.ok(!Array.isArray(config), file);
+    // A file may write out what is the default anyway: that is noted, but changes nothing.
+    return { ...config, writtenKeys: undefined };
+  };
+  // Only a bucket of rows has cells, and only a rule has a database.
+  const literal = settings().filter(
+    ({ key, fallback }) => /^(`[^`]+`|\d+)$/.test(fallback) && !/\.(cells|db)$/.test(key),
   );
-  const known = Object.entries(PROBLEMS).map(([code, { status }]) => `${status} ${code}`);
-  assert.deepEqual(told.toSorted(), known.toSorted());
+  assert.ok(literal.length >= 10);
+  for (const { key, fallback } of literal) {
+    const file = parseDocument(text);
+    file.setIn(key.replace("[]", ".0").split("."), parse(fallback.replaceAll("`", "")));
+    assert.deepEqual(effectOf(String(file)), effectOf(text), key);
+  }
+  const { defaults, buckets } = clusterShape.shape;
+  assert.equal(defaults, buckets.unwrap().unwrap().valueType, "defaults has the keys of a bucket");
 });
 
 /** A call of the port Meter, with its labels if they are written out. */

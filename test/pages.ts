@@ -6,18 +6,25 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { withBlock } from "../bench/shared/page-blocks.js";
-import { HOUR_MS, KIB, LIMITS, MIB, MINUTE_MS, SECOND_MS, YEAR_MS } from "../src/core/config/limits.js";
+import { LIMITS } from "../src/core/config/limits.js";
 import { METRIC_GROUPS } from "../src/server/system/metrics.js";
-import { clientReference } from "./client-reference.js";
+import { clientLimitsTable, clientReference } from "./reference/client.js";
+import { commandTables } from "./reference/commands.js";
+import { errorsTable, routesTable } from "./reference/http.js";
+import { tableOf, withUnit } from "./reference/markdown.js";
+import { refusedTable, servedTable } from "./reference/redis.js";
+import { SETTINGS_TABLES } from "./reference/settings.js";
 
 export const ROOT = new URL("../../", import.meta.url);
 
 /** By page: the content of its tables, by name. */
 export const TABLES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
-  "docs/reference/client.md": { reference: clientReference },
-  "docs/reference/limits.md": {
-    limits: limitsTable,
-  },
+  "docs/reference/client.md": { reference: clientReference, limits: clientLimitsTable },
+  "docs/reference/command.md": { commands: commandTables },
+  "docs/reference/configuration.md": SETTINGS_TABLES,
+  "docs/reference/http.md": { routes: routesTable, errors: errorsTable },
+  "docs/reference/redis-commands.md": { served: servedTable, refused: refusedTable },
+  "docs/reference/limits.md": { limits: limitsTable },
   "docs/reference/metrics.md": { metrics: metricsTables },
 };
 
@@ -58,31 +65,6 @@ function metricsTables(): string {
     return `\n## ${heading}\n\n${tableOf(["metric", "tells, with its labels"], rows)}`;
   });
   return parts.join("");
-}
-
-function tableOf(heads: readonly string[], rows: readonly (readonly string[])[]): string {
-  const lines = [heads, heads.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |\n`);
-  return lines.join("");
-}
-
-const BYTES: readonly (readonly [string, number])[] = [
-  ["GiB", 1024 * MIB],
-  ["MiB", MIB],
-  ["KiB", KIB],
-];
-const TIMES: readonly (readonly [string, number])[] = [
-  ["years", YEAR_MS],
-  ["d", 24 * HOUR_MS],
-  ["h", HOUR_MS],
-  ["min", MINUTE_MS],
-  ["s", SECOND_MS],
-];
-
-/** The value in the largest unit that fits. */
-function withUnit(name: string, value: number): string {
-  const units = name.includes("Bytes") ? BYTES : /Ms(Max|Min)?$/.test(name) ? TIMES : [];
-  const fitting = units.find(([, size]) => value >= size && value % size === 0);
-  return fitting === undefined ? String(value) : `${value / fitting[1]} ${fitting[0]}`;
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {

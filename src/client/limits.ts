@@ -1,6 +1,6 @@
 /**
  * The limits of a client, with their defaults. An application may set each of them by name:
- * `new MurmurClient({ nodes, limits: { socketsMax: 8 } })`.
+ * `new MurmurClient({ nodes, limits: { socketsMax: 8 } })`. The comments make the table in docs/reference/client.md.
  */
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -13,9 +13,15 @@ export const CLIENT_LIMITS = {
   answerMarginMs: 20,
   /** The longest timeout that is sent to a node. Nodes refuse more than their `requestDeadlineMsMax`. */
   serverTimeoutMsMax: 30 * SECOND_MS,
-  /** The most calls under way at the same time. One more rejects with an OverloadedError. */
+  /**
+   * The most calls under way at the same time. One more rejects with an OverloadedError. Feeds and watches may have as
+   * many requests again.
+   */
   requestsPendingMax: 4096,
-  /** The most connections to one node. Further requests wait for a free one. */
+  /**
+   * The most connections to one node. Further requests wait for a free one. Calls for single keys may use this many,
+   * and all other calls as many again. Each request of a feed or a watch has a further connection.
+   */
   socketsMax: 64,
   /** An idle connection is closed after this time: before the node closes it, or a request could be lost. */
   idleSocketMs: 30 * SECOND_MS,

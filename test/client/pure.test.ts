@@ -1,18 +1,15 @@
 /** Pure functions of the client: values, contexts, replicas, errors, the ring. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import fc from "fast-check";
 import { Contexts } from "../../src/client/contexts.js";
 import * as errors from "../../src/client/errors.js";
-import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { failureOf } from "../../src/client/retry.js";
 import { RingView } from "../../src/client/ring-view.js";
 import { decodeValue, encodeValue, parseServerTiming } from "../../src/client/values.js";
 import { contextUpTo, encodeContextToken } from "../../src/core/crdt/causal-context.js";
 import { partitionOf } from "../../src/core/ring/layout.js";
 import { tokenOf } from "../../src/util/hash.js";
-import { OVER_HTTP } from "./frame-gateway.js";
 
 test("values are the same after encoding and decoding", () => {
   const decoded = (value: unknown) => {
@@ -159,14 +156,4 @@ test("the ring finds the owners of a key by the replication of its bucket", () =
   assert.throws(() => new RingView(cluster, other, String), /changed between/);
   const few = { partitions: 2, layout, placements: placements.slice(1) };
   assert.throws(() => new RingView(cluster, few, String), /no placement/);
-});
-
-test("docs/client.md has every limit with its default", OVER_HTTP, () => {
-  const text = readFileSync(new URL("../../../docs/client.md", import.meta.url), "utf8");
-  const [, table = ""] = text.split("\n## Limits\n");
-  const told = [...table.matchAll(/^\| (`[^|]*`) \| ([^|]*) \|/gm)].flatMap(([, names = "", values = ""]) => {
-    const defaults = values.split(", ").map((value) => Number(value.replaceAll(",", "")));
-    return names.split(", ").map((name, index) => [name.replaceAll("`", ""), defaults[index]]);
-  });
-  assert.deepEqual(Object.fromEntries(told), CLIENT_LIMITS);
 });

@@ -15,7 +15,7 @@ export interface PublishResult {
   readonly unreached: readonly string[];
 }
 
-/** The function that gets each message of a subscription, as a Buffer, and the name of its channel. */
+/** The function that gets each message of a subscription, as bytes, and the name of its channel. */
 export type MessageListener = (message: Uint8Array, channel: string) => void;
 
 /** Options of `subscribe`. */

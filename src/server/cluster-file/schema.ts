@@ -1,6 +1,8 @@
 /**
  * The schema of cluster.yaml: its keys, and the valid values of each. Rules about several keys together are in
  * rules.ts. Every mistake is a sentence with the expected and the found value.
+ *
+ * The descriptions, with what follows "Default:", make the tables of docs/reference/configuration.md.
  */
 import { isIP } from "node:net";
 import { z } from "zod";
@@ -129,8 +131,10 @@ function level(use: "read" | "write") {
 }
 
 const consistency = section("a map such as { read: QUORUM, write: QUORUM }", {
-  read: level("read").optional(),
-  write: level("write").optional(),
+  read: level("read").optional().describe("The consistency level of reads that do not choose one. Default: `QUORUM`."),
+  write: level("write")
+    .optional()
+    .describe("The consistency level of writes that do not choose one. Default: `QUORUM`."),
 }).nullish();
 
 const typeAmong = (types: readonly string[]) => {
@@ -150,14 +154,18 @@ const ttl = duration("a duration such as 500ms, 60s, 5m or 2h");
 
 const HEDGE = 'a map such as { after: "max(p95,2ms)", budgetPercent: 10 }';
 const hedge = section(HEDGE, {
-  after: leaf<string>(
-    HEDGE_EXPECTED,
-    (value) => typeof value === "string" && parseHedgePolicy(value) !== undefined,
-  ).optional(),
+  after: leaf<string>(HEDGE_EXPECTED, (value) => typeof value === "string" && parseHedgePolicy(value) !== undefined)
+    .optional()
+    .describe(
+      "When a hedged read asks one more replica. `p999` means `p99.9`, and the highest is `p99.99`. Default: " +
+        "`max(p95,2ms)`.",
+    ),
   budgetPercent: leaf<number>(
     "percent from 0 to 100",
     (value) => typeof value === "number" && value >= 0 && value <= 100,
-  ).optional(),
+  )
+    .optional()
+    .describe("How many additional requests hedging may send, in percent of the reads. Default: 10."),
 }).nullish();
 
 const indexes = z.record(z.string(), list("a list of fields such as [customer.id, -createdAt]", text("a field")), {
@@ -165,18 +173,58 @@ const indexes = z.record(z.string(), list("a list of fields such as [customer.id
 });
 
 const bucket = section("a map such as { type: register }", {
-  type: typeAmong(BUILT_TYPES).optional(),
-  cells: typeAmong(CELL_TYPES).optional(),
-  replication: replication.optional(),
+  type: typeAmong(BUILT_TYPES)
+    .optional()
+    .describe(
+      "The data type, which decides what happens to concurrent writes. See docs/types.md. Default: `register`.",
+    ),
+  cells: typeAmong(CELL_TYPES)
+    .optional()
+    .describe("The type of the cells, in a bucket of type `row`. Default: `register`."),
+  replication: replication
+    .optional()
+    .describe("The bucket's replication factor. A file can have at most 255 different replications."),
   consistency,
   hedge,
-  ttl: ttl.optional(),
-  merge: text("the path of a JavaScript module").optional(),
-  clientStamps: flag.optional(),
-  coalesce: duration("a duration such as 5ms").optional(),
-  writes: word("agreed (or no such line)", ["agreed"]).optional(),
-  feed: flag.optional(),
-  indexes: indexes.optional(),
+  ttl: ttl
+    .optional()
+    .describe(
+      "The time to live of values without their own, up to `ttlMsMax`. Only for values or cells of type " +
+        "`register` or `siblings`. Default: none: values do not expire.",
+    ),
+  merge: text("the path of a JavaScript module")
+    .optional()
+    .describe(
+      "A merge function, which makes one value of several in each read. Only for `siblings`. See docs/types.md. " +
+        "Default: none: clients get the siblings.",
+    ),
+  clientStamps: flag
+    .optional()
+    .describe(
+      "Whether clients may choose the timestamps of their writes. Only for `register`. See docs/types.md. " +
+        "Default: `false`.",
+    ),
+  coalesce: duration("a duration such as 5ms")
+    .optional()
+    .describe(
+      "How long increments wait to be written together, up to `coalesceMsMax`. Only for `counter`. Default: none:" +
+        " each increment is written alone.",
+    ),
+  writes: word("agreed (or no such line)", ["agreed"])
+    .optional()
+    .describe(
+      "A majority of the replicas decides each write by consensus. Only for `register` and rows of registers, and" +
+        " not in `defaults`. See docs/agreement.md.",
+    ),
+  feed: flag
+    .optional()
+    .describe(
+      "Whether the bucket has a feed of its changes. Not in `defaults`. See docs/feed.md. Default: none: as " +
+        "`murmur bucket set` has left it, at first off.",
+    ),
+  indexes: indexes
+    .optional()
+    .describe("The secondary indexes, each with its fields. Not in `defaults`. See docs/indexes.md."),
 } satisfies Record<keyof BucketSettings, unknown>).nullish();
 
 const partitions = leaf<number>(
@@ -208,54 +256,149 @@ const origin = leaf<string>(
 const FILE = "the path of a file";
 
 const security = section("a map such as { tokensFile: ./tokens }", {
-  secretFile: text(FILE).optional(),
-  tokensFile: text(FILE).optional(),
+  secretFile: text(FILE)
+    .optional()
+    .describe("A secret of at least 16 bytes, by which the nodes prove that they belong to the cluster."),
+  tokensFile: text(FILE)
+    .optional()
+    .describe(
+      "The first tokens. Other users must not be able to read this file. Default: none: requests need no token.",
+    ),
   tls: section("a map of files: { ca: ./tls/ca.crt, cert: ./tls/node.crt, key: ./tls/node.key }", {
-    ca: text(FILE),
-    cert: text(FILE),
-    key: text(FILE),
+    ca: text(FILE).describe(
+      "The authorities that sign the nodes' certificates, as PEM. Commands and clients use this file too. " +
+        "Default: required for TLS.",
+    ),
+    cert: text(FILE).describe("The node's certificate, as PEM. Default: required for TLS."),
+    key: text(FILE).describe(
+      "The private key of that certificate, as PEM. Other users must not be able to read it. Default: required " +
+        "for TLS.",
+    ),
   }).optional(),
-  plainHttp: flag.optional(),
-  plainPeers: flag.optional(),
-  anonymous: flag.optional(),
-  allowedHosts: list("a list of host names", text("a host name")).nullish(),
-  allowedOrigins: list("a list of origins", origin).nullish(),
+  plainHttp: flag
+    .optional()
+    .describe(
+      "Whether clients may use HTTP without TLS too. Also set it if a proxy in front of the nodes provides TLS. " +
+        "Default: `false`.",
+    ),
+  plainPeers: flag
+    .optional()
+    .describe(
+      "Whether nodes may connect to each other without TLS and without the secret. `true` is allowed only on " +
+        "loopback. Default: `true` if the cluster uses only loopback addresses.",
+    ),
+  anonymous: flag
+    .optional()
+    .describe(
+      "Whether requests without a token are served, with all rights. `true` is allowed only on loopback. Default:" +
+        " `false`.",
+    ),
+  allowedHosts: list("a list of host names", text("a host name"))
+    .nullish()
+    .describe(
+      "Names that the header `Host` may have, besides the node's own and those of loopback. A request with " +
+        "another name gets 421, unless it has a valid token.",
+    ),
+  allowedOrigins: list("a list of origins", origin)
+    .nullish()
+    .describe("Other sites whose web pages may change data. A page of any other site gets 403."),
 }).nullish();
 
 const node = section("a map such as { id: n1, host: 127.0.0.1, http: 8101, peer: 9101 }", {
-  id: name("a node id"),
-  host,
-  bind: host.optional(),
-  http: port,
-  peer: port,
-  admin: port.optional(),
-  rack: name("a rack name").optional(),
-  datacenter: name("a datacenter name").optional(),
+  id: name("a node id").describe(
+    "The unique id that you give to `murmur node ID`. It also names the node's folder below `data`.",
+  ),
+  host: host.describe(
+    "The address at which clients and other nodes reach the node. `localhost` means both 127.0.0.1 and ::1.",
+  ),
+  bind: host
+    .optional()
+    .describe(
+      "The address on which the node listens. `::` means all addresses, including those of IPv4. Default: the " +
+        "value of `host`, or `::` if `host` is a name.",
+    ),
+  http: port.describe("The port for clients."),
+  peer: port.describe("The port for other nodes."),
+  admin: port
+    .optional()
+    .describe(
+      "A separate port for administration. See docs/security.md. Default: none: administration uses the port " +
+        "`http`.",
+    ),
+  rack: name("a rack name")
+    .optional()
+    .describe(
+      "A group of nodes that may fail together. The replicas of a key are in different racks where possible. " +
+        "Default: the node's `id`.",
+    ),
+  datacenter: name("a datacenter name")
+    .optional()
+    .describe(
+      "The node's datacenter, for the `LOCAL_*` consistency levels and for a `replication` by datacenter. " +
+        "Default: `dc1`.",
+    ),
 });
 
 const redisRule = section('a map such as { keys: "lock:*", bucket: locks }', {
   keys: leaf<string>(
     'the beginning of keys and then a star, such as "lock:*"',
     (value) => typeof value === "string" && /^[^*?[\\]*\*$/.test(value),
-  ).optional(),
-  db: leaf<number>("a database from 0 to 255", integer(0, 255)).optional(),
-  bucket: name("a bucket name"),
+  )
+    .optional()
+    .describe("The keys that the rule matches. Default: all keys."),
+  db: leaf<number>("a database from 0 to 255", integer(0, 255))
+    .optional()
+    .describe("The database that the rule applies to, as a client chooses it with `SELECT`. Default: 0."),
+  bucket: name("a bucket name").describe(
+    "The bucket that stores the matching keys. Its type is `redis` or `register`.",
+  ),
 });
 
 const redis = section("a map such as { keys: exact }, or with rules or multi", {
-  keys: word("exact (or no such line)", ["exact"]).optional(),
+  keys: word("exact (or no such line)", ["exact"])
+    .optional()
+    .describe(
+      "Makes the cluster behave as one Redis server. Keys lie in the agreed bucket `redis-exact`, and commands on" +
+        " several keys are atomic. Default: none: keys are merged.",
+    ),
   rules: list("a list of rules", redisRule).nullish(),
-  multi: word("ordered (or no such line)", ["ordered"]).optional(),
+  multi: word("ordered (or no such line)", ["ordered"])
+    .optional()
+    .describe(
+      "Runs a MULTI over several keys that are not all exact as a pipeline, which is not atomic. Default: none: " +
+        "such a MULTI fails with `CROSSSLOT`.",
+    ),
 } satisfies Record<keyof RedisSettings, unknown>).nullish();
 
 const NODES = "a list of at least one node";
 
 export const clusterShape = section("a map with at least cluster and nodes", {
-  cluster: name("a cluster name"),
-  replication: replication.optional(),
-  partitions: partitions.optional(),
-  data: text("the path of a folder").optional(),
-  durability: word<Durability>("group or os", ["group", "os"]).optional(),
+  cluster: name("a cluster name").describe(
+    "The name of the cluster. Nodes refuse a node that has another cluster name.",
+  ),
+  replication: replication
+    .optional()
+    .describe(
+      "The replication factor N: how many nodes store each key, in all or in each datacenter. Default: 3, or the " +
+        "number of nodes if that is less.",
+    ),
+  partitions: partitions
+    .optional()
+    .describe(
+      "The number of partitions of the ring. It is fixed at the first start. See docs/concepts.md. Default: 1024.",
+    ),
+  data: text("the path of a folder")
+    .optional()
+    .describe(
+      "The folder in which each node has its data folder. The option `--data` overrides it. Default: `./data`, " +
+        "but beside `node_modules` if the cluster file is below that.",
+    ),
+  durability: word<Durability>("group or os", ["group", "os"])
+    .optional()
+    .describe(
+      "With `group`, a replica acknowledges a write after fsync. With `os` it acknowledges before, so a power " +
+        "loss can lose the write. Default: `group`.",
+    ),
   consistency,
   hedge,
   nodes: list(NODES, node).min(1, { error: `expected ${NODES}, found an empty one` }),
@@ -263,7 +406,11 @@ export const clusterShape = section("a map with at least cluster and nodes", {
     .record(z.string(), bucket, { error: ({ input }) => expectation("a map of buckets by name", input) })
     .nullish(),
   defaults: bucket,
-  limits: section("a map of limits by name", limits).nullish(),
+  limits: section("a map of limits by name", limits)
+    .nullish()
+    .describe(
+      "Limits on sizes and times, such as `{ valueBytesMax: 4194304 }`. Default: see docs/reference/limits.md.",
+    ),
   security,
   redis,
 });

@@ -20,25 +20,29 @@ import { SORTED_SET_COMMANDS } from "./sorted-sets.js";
 import { STRING_COMMANDS } from "./strings.js";
 import { TRANSACTION_COMMANDS } from "./transactions.js";
 
-const COMMANDS: ReadonlyMap<string, Command | VaryingCommand> = new Map(
-  Object.entries({
-    ...STRING_COMMANDS,
-    ...KEY_COMMANDS,
-    ...MOVES,
-    SCAN,
-    ...DATABASE_COMMANDS,
-    ...HASH_COMMANDS,
-    ...SET_COMMANDS,
-    ...SORTED_SET_COMMANDS,
-    ...COMBINATIONS,
-    ...PUBSUB_COMMANDS,
-    ...SCRIPT_COMMANDS,
-    ...TRANSACTION_COMMANDS,
+/** The commands, grouped as in docs/reference/redis-commands.md. */
+export const COMMAND_GROUPS: Readonly<Record<string, Readonly<Record<string, Command | VaryingCommand>>>> = {
+  strings: STRING_COMMANDS,
+  keys: KEY_COMMANDS,
+  "moves and copies": MOVES,
+  "whole databases": { SCAN, ...DATABASE_COMMANDS },
+  hashes: HASH_COMMANDS,
+  sets: SET_COMMANDS,
+  "sorted sets": SORTED_SET_COMMANDS,
+  "combinations of sets": COMBINATIONS,
+  "publish and subscribe": PUBSUB_COMMANDS,
+  scripts: SCRIPT_COMMANDS,
+  transactions: TRANSACTION_COMMANDS,
+  "connection and server": {
     ...CONNECTION_COMMANDS,
     ...INFO_COMMANDS,
     SENTINEL,
     COMMAND: { arity: -1, run: (_session: unknown, args: Args) => describe(args) },
-  }),
+  },
+};
+
+const COMMANDS: ReadonlyMap<string, Command | VaryingCommand> = new Map(
+  Object.values(COMMAND_GROUPS).flatMap((group) => Object.entries(group)),
 );
 
 /** Answers COMMAND. Clients take an empty answer for "no descriptions", and go on. */
@@ -53,7 +57,7 @@ function describe([subcommand = ""]: readonly string[]): Reply {
  * Names of commands, by the reason why they are refused. WAITAOF stays unknown, as in Redis 7.0: Redisson tries it before
  * its first lock, and goes on only after that error.
  */
-const REFUSED: Readonly<Record<string, string>> = {
+export const REFUSED: Readonly<Record<string, string>> = {
   "there are no stored functions; send the code with EVAL": "FCALL FCALL_RO FUNCTION",
   "lists are not built yet":
     "LPUSH RPUSH LPUSHX RPUSHX LRANGE LLEN LINDEX LINSERT LSET LREM LTRIM LPOS LPOP RPOP LMPOP LMOVE RPOPLPUSH SORT SORT_RO",
