@@ -3,6 +3,7 @@
  * with the first request, or when the cluster has tables, whose upkeep must go on without any request.
  */
 
+import { OnceAMinute } from "../../util/once-a-minute.js";
 import { Problem } from "../http/problem.js";
 import { bodyEncodingRefusal } from "../http/routes/write-key.js";
 import type { Access } from "../http/server/access.js";
@@ -29,6 +30,7 @@ const NO_TOKEN = new Problem(
 export class DynamoEndpoint {
   private service: Service | undefined;
   private timer: NodeJS.Timeout | undefined;
+  private readonly warnings = new OnceAMinute();
 
   constructor(
     private readonly edge: Edge,
@@ -72,7 +74,9 @@ export class DynamoEndpoint {
       this.service ??= new Service(this.edge, this.survey);
       return this.service;
     } catch (error) {
-      return new Problem("unavailable", `this node cannot load its API for DynamoDB: ${(error as Error).message}`);
+      const detail = `this node cannot load its API for DynamoDB: ${(error as Error).message}`;
+      if (this.warnings.count(performance.now()) > 0) this.edge.log.warn(detail);
+      return new Problem("unavailable", detail);
     }
   }
 }

@@ -1,8 +1,12 @@
 /** The wire and the tables of DynamoDB's API, on one node in this process. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 } from "node:zlib";
 import { Retries } from "../../../src/server/dynamodb/retries.js";
+import { scopeOf } from "../../../src/server/dynamodb/slow-scope.js";
+import type { TableCache } from "../../../src/server/dynamodb/tables/cache.js";
+import { Admission } from "../../../src/server/http/server/admission.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
@@ -176,6 +180,29 @@ test("a token comes as the session token or the access key id, and its roles nam
     const headers = { authorization: `Bearer ${tokens.reader}` };
     const { status } = await fetch(`${url}/v1/buckets/${bucket}/keys`, { headers });
     assert.equal(status, table === TableName ? 200 : 403);
+  }
+});
+
+test("an overloaded node throttles requests for items, and still describes itself", async (context) => {
+  const edge = await startEdge();
+  context.after(() => edge.stop());
+  context.mock.method(Admission.prototype, "enter", () => false);
+  const db = new RawDynamo(`http://127.0.0.1:${edge.server.port}`);
+  for (const operation of ["GetItem", "PutItem", "Scan"]) assert.match(await db.result(operation), /^Throttling/);
+  await db.ok("DescribeLimits");
+});
+
+test("a slow request names the items that it was about, whatever else it holds", () => {
+  const table = { bucket: "b", partitionKey: { name: "id", type: "S" } };
+  const tables = { cached: (name: string) => (name === TableName ? table : undefined) } as TableCache;
+  for (const input of [
+    { TableName, Key },
+    { RequestItems: { Orders: { Keys: [Key, {}, null] }, Other: 1 } },
+    { RequestItems: { Orders: [{ PutRequest: { Item: Key } }] } },
+    { TransactItems: [{ Update: { TableName, Key } }, { Put: { TableName: 1 } }] },
+  ]) {
+    const scope = scopeOf("Any", input, tables);
+    assert.deepEqual("keys" in scope && scope.keys.map(({ key }) => Buffer.from(key).toString()), ["a"]);
   }
 });
 

@@ -1,7 +1,9 @@
 /** The life of tables and their upkeep, on three simulated nodes. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import type { ClusterLogApi } from "../../../src/core/cluster-log/log-api.js";
 import { RequestCall } from "../../../src/server/dynamodb/call.js";
 import { itemOperations } from "../../../src/server/dynamodb/items/operations.js";
 import type { Input, Operation } from "../../../src/server/dynamodb/operation.js";
@@ -87,6 +89,16 @@ simulated("a change whose node has died is finished by a request, or by the upke
   cluster.crash("n2");
   cluster.run(10_000);
   assert.ok((await n1.ask("GetItem", { TableName: "Asked", Key: { id: { S: "a" } } })).Item, "without a majority");
+});
+
+simulated("a creation succeeds once its definition is stored, even if the cluster log fails then", async ([n1, n2]) => {
+  await n1.tables.create(definitionOf("First"));
+  const log = n1.edge.reports.clusterLog() as ClusterLogApi;
+  log.propose = (_command, _after, _by, done) => done({ kind: "no-majority" });
+  const table = definitionOf(TableName);
+  await n1.tables.create(table);
+  assert.ok(!isSettled(localState(n1.edge), table));
+  await n2.ask("PutItem", { TableName, Item: { id: { S: "a" } } });
 });
 
 simulated("a node that has read an outdated definition does not undo a later one", async ([n1, n2]) => {

@@ -42,7 +42,7 @@ export class Lifecycle {
       if (present !== undefined) throw new DynamoError("ResourceInUseException", `Table already exists: ${table.name}`);
       isWritten = await catalog.replace(table.name, version, table);
     }
-    await this.settle(catalog, table.name);
+    await this.tryToSettle(catalog, table.name);
   }
 
   /** `edit` is called again if another request has changed the table meanwhile. */
@@ -51,7 +51,7 @@ export class Lifecycle {
       const { catalog, table, version } = await this.existing(name);
       const edited = edit(table);
       if (!(await catalog.replace(name, version, edited))) continue;
-      await this.settle(catalog, name);
+      await this.tryToSettle(catalog, name);
       return edited;
     }
   }
@@ -66,7 +66,7 @@ export class Lifecycle {
     const drop = ({ state }: ClusterView) =>
       phaseOf(state, table) === "live" ? this.edge.node.dropCommand(table.bucket) : undefined;
     unlessRefused(await decideForAll(this, drop));
-    await this.settle(catalog, name);
+    await this.tryToSettle(catalog, name);
     return table;
   }
 
@@ -83,6 +83,13 @@ export class Lifecycle {
       }
       unlessRefused(await decideForAll(this, (view) => nextCommand(view, catalog, name)));
     }
+  }
+
+  /** The change holds by now, and others will finish it. After an error the client would repeat it, and be refused. */
+  private async tryToSettle(catalog: Catalog, name: string): Promise<void> {
+    await this.settle(catalog, name).catch((error: unknown) => {
+      if (!(error instanceof DynamoError) || error.type === "ValidationException") throw error;
+    });
   }
 
   private async existing(name: string) {

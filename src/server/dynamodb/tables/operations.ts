@@ -44,6 +44,9 @@ export function tableOperations(survey: Survey): Record<string, TableOperation> 
       const lifecycle = administer(call, request.TableName);
       const table = created(request, regionOf(call.request.headers), call.edge.wallMs());
       await lifecycle.create(table);
+      if (phaseOf(localState(call.edge), table) === "new") {
+        return { TableDescription: descriptionOf(table, { status: "CREATING", unbuilt: [] }) };
+      }
       return { TableDescription: await describedSoon(survey, table) };
     },
     async UpdateTable(input, call) {
