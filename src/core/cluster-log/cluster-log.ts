@@ -94,7 +94,7 @@ export class ClusterLog {
   private readonly driver: RaftDriver;
   private readonly waiting = new Set<PendingCall>();
   /** The reads that wait for a majority to confirm this leader, by their ids. Ids rise, and are never used again. */
-  private readonly reads = new Map<number, { readonly untilMs: number; answer(): void }>();
+  private readonly reads = new Map<number, { readonly untilMs: number; isBegun?: true; answer(): void }>();
   private lastReadId = 0;
   private ticks = 0;
   private electionDeadlineMs = 0;
@@ -168,6 +168,7 @@ export class ClusterLog {
       this.noteFileBucket();
       for (const [id, { untilMs }] of this.reads) if (nowMs > untilMs) this.reads.delete(id);
     }
+    this.beginReads();
     this.attemptAll();
     if (nowMs >= this.nextPollMs) this.pollNodes();
   }
@@ -269,7 +270,16 @@ export class ClusterLog {
     if (question.kind === "state") return answerState();
     const { world, limits } = this.parts;
     this.reads.set(id, { untilMs: world.clock.nowMs() + limits.peerSilenceMsMax, answer: answerState });
-    this.driver.step({ kind: "read", id });
+    this.beginReads();
+  }
+
+  /** Raft drops a read until the leader has committed an entry of its term, and the asker would wait out its timeout. */
+  private beginReads(): void {
+    for (const [id, read] of this.reads) {
+      if (read.isBegun || !this.driver.raft.isSettledLeader) continue;
+      read.isBegun = true;
+      this.driver.step({ kind: "read", id });
+    }
   }
 
   propose(command: Command, after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
