@@ -1,12 +1,14 @@
 /**
  * `murmur index create`, `list` and `drop`.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { INDEX_ELEMENTS_MAX, indexFault, indexNameFault, isOnArray } from "../../core/config/index-definition.js";
 import type { ChangedIndex, IndexesReport, IndexReport } from "../../server/http/reports/index-reports.js";
 import { list } from "../../util/words.js";
 import { checkBucket } from "../arguments.js";
 import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
+import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { commandLine, grouped, ProgressLine, print, printJson, say, shown, span, table } from "../output/terminal.js";
@@ -78,8 +80,8 @@ export async function untilBuilt(ask: AskClusterLog, bucket: string, name: strin
   }
 }
 
-export async function listIndexes(bucket: string | undefined, options: ClusterOptions): Promise<ExitCode> {
-  if (bucket !== undefined) checkBucket(bucket);
+export async function listIndexes(name: string | undefined, options: ClusterOptions): Promise<ExitCode> {
+  const bucket = name === undefined ? undefined : await bucketNamed(name, options);
   const ask = await openClusterLog(options);
   const report = await ask<IndexesReport>("GET", "/v1/indexes", { bucket });
   const { indexes, missing } = report;

@@ -21,7 +21,6 @@ export function tableWriteRefusal({ dynamodb }: Pick<BucketConfig, "dynamodb">, 
 /** Why an operator may not give this command. To drop the bucket of a table is allowed, and deletes the table. */
 export function tableCommandRefusal({ buckets }: ClusterState, command: Command): string | undefined {
   const refusalOf = (name: string) => tableWriteRefusal(buckets.get(name)?.settings ?? {}, `${name}: `)?.detail;
-  if (command.kind === "override") return refusalOf(command.name);
   if (command.kind === "drop-bucket") {
     return buckets.get(command.name)?.settings.dynamodb?.table === undefined ? refusalOf(command.name) : undefined;
   }

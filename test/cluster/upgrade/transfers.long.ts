@@ -10,7 +10,7 @@ import { murmur, temporaryFolder } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
 import { COMMAND_MS_MAX, PATIENCE_MS } from "../../patience.js";
 import { SEED } from "../../seed.js";
-import { RawDynamo, RED_ITEMS, tableNamed, WITH_INDEX } from "../../server/dynamodb/tables-harness.js";
+import { RawDynamo, tableNamed } from "../../server/dynamodb/tables-harness.js";
 import { createCluster } from "../../unstarted-cluster.js";
 import { BankLoad } from "../torture/bank-load.js";
 import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releases.js";
@@ -18,7 +18,7 @@ import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releas
 const release = RELEASES.find(({ hasTransactions }) => hasTransactions) as Release;
 const skip = reasonToSkip(release) ?? false;
 
-test("transfers, a busy key, an index on an array and a table pass an upgrade, a move and a restore", {
+test("transfers, a busy key and an index on an array pass an upgrade, a move and a restore", {
   skip,
 }, async (context) => {
   const { cluster, nodes } = await createCluster({
@@ -69,16 +69,9 @@ test("transfers, a busy key, an index on an array and a table pass an upgrade, a
     await Promise.all(Array.from({ length: 30 }, () => products.put("busy", { tags: ["old"] }, { ttl: "1h" })));
   }
   const { expiresAt, replicas } = await products.get("busy");
-  await dynamo.ok("CreateTable", tableNamed(TableName, WITH_INDEX));
-  await dynamo.ok("UpdateTimeToLive", { TableName, TimeToLiveSpecification: { AttributeName: "ends", Enabled: true } });
-  const order = { id: { S: "kept" }, color: { S: "red" } };
-  const ends = { N: String(Math.floor(Date.now() / 1000)) };
-  for (const Item of [order, { ...order, id: { S: "due" }, ends }]) await dynamo.ok("PutItem", { TableName, Item });
-  const added = await cluster.add();
+  await cluster.add();
   const backups = join(temporaryFolder(), "backups");
   await run("backup", backups);
-  await dynamo.ok("DeleteTable", { TableName });
-  assert.match((await murmur(["export", TableName, "--from-backup", backups])).stdout, /"S":"kept"/);
   await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
   await run("restore", backups, "--replace");
   const owner = nodes.find(({ id }) => id === replicas[0]?.node);
@@ -90,11 +83,7 @@ test("transfers, a busy key, an index on an array and a table pass an upgrade, a
   await bank.audit(cluster.urls, COMMAND_MS_MAX);
   assert.deepEqual(violations, []);
 
-  const restored = await eventually(
-    async () => (await new RawDynamo(added.url).send("Query", { TableName, ...RED_ITEMS })).json,
-    ({ Count }) => Count === 1,
-  );
-  assert.deepEqual(restored.Items, [order]);
+  await eventually(async () => (await dynamo.result("CreateTable", tableNamed(TableName))) === "ok");
 
   await products.update("busy", () => ({ tags: ["red", "round"] }), { ttl: "keep" });
   const { items } = await products.index("byTag").find({});

@@ -1,4 +1,4 @@
-/** The wire and the tables of DynamoDB's API, on one node in this process. */
+/** The wire and the tables of DynamoDB's API. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -10,6 +10,7 @@ import { Admission } from "../../../src/server/http/server/admission.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";
+import { startCluster } from "../../patient-cluster.js";
 import { startEdge } from "../http/harness.js";
 import { folderFor, nodeFor } from "../redis/harness.js";
 import { BY_COLOR, defined, keySchema, RawDynamo, RED_ITEMS, tableNamed, WITH_INDEX } from "./tables-harness.js";
@@ -223,4 +224,35 @@ test("the memory of retries forgets failures, old answers, and what exceeds its 
   assert.equal(await ask("a", "third"), "third");
   for (let index = 0; index < 10; index++) await ask(String(index), "x".repeat(2 ** 20));
   assert.equal(await ask("a", "fourth"), "fourth");
+});
+
+test("a table outlasts a move and a restore, and its items expire without any request", async (context) => {
+  const cluster = await startCluster({ nodes: 1, partitions: 2, durability: "os" });
+  context.after(() => cluster.stop());
+  const first = new RawDynamo(cluster.urls[0] as string);
+  const kept = { ...Key, color: { S: "red" } };
+  await first.ok("CreateTable", tableNamed(TableName, WITH_INDEX));
+  await first.ok("PutItem", { TableName, Item: kept });
+  await first.ok("UpdateTimeToLive", { TableName, TimeToLiveSpecification: { AttributeName: "ends", Enabled: true } });
+  const db = new RawDynamo((await cluster.add()).url);
+  await cluster.remove("n1");
+  const ends = { N: String(Math.floor(Date.now() / 1000) + 1) };
+  await db.ok("PutItem", { TableName, Item: { ...kept, id: { S: "due" }, ends } });
+  const backups = folderFor(context);
+  const run = (...words: string[]) => murmur([...words, "--config", cluster.file]);
+  assert.equal((await run("backup", backups)).code, 0);
+  await db.ok("DeleteTable", { TableName });
+  assert.match((await run("export", TableName, "--from-backup", backups)).stdout, /"S":"a"/);
+  await cluster.kill("n2");
+  assert.equal((await run("restore", backups, "--replace")).code, 0);
+  await cluster.start();
+  await eventually(
+    () => run("keys", TableName),
+    ({ stdout }) => stdout === "a\n",
+  );
+  const found = await eventually(
+    () => db.send("Query", { TableName, ...RED_ITEMS }),
+    ({ response }) => response.ok,
+  );
+  assert.deepEqual(found.json.Items, [kept]);
 });
