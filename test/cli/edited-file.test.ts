@@ -234,7 +234,7 @@ test("what errors about buckets advise can be done", async (context) => {
 });
 
 test("a setting overrides the file until it is reset, and list and status say so", async (context) => {
-  const { edit, run, restart, create } = await host(context, {
+  const { edit, run, stop, restart, create, changeState } = await host(context, {
     buckets: "{ cache: { ttl: 1h, consistency: { write: QUORUM } } }",
   });
   await create("made --hedge p99");
@@ -264,4 +264,13 @@ test("a setting overrides the file until it is reset, and list and status say so
   assert.match(await run("log"), /bucket cache: set to read ONE, ttl 5m/);
   assert.match(await run("bucket list cahce"), /^1 .*did you mean cache/);
   assert.match(await run("bucket set cache"), /^2 .*give --read/);
+  await run("bucket set made --write ONE");
+  await stop();
+  changeState((record) => {
+    const withThreeReplicas = { inherits: [], consistency: { read: "ONE", write: "THREE" } };
+    Object.assign(record.state.buckets.get("made")?.settings ?? {}, withThreeReplicas);
+    return record;
+  });
+  await restart();
+  assert.match(await run("bucket set made --reset"), /^1 .*write level THREE, for which it has too few replicas/);
 });

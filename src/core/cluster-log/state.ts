@@ -83,8 +83,8 @@ export type Command =
       readonly kind: "override";
       readonly name: string;
       readonly overrides: BucketOverrides;
-      /** Where the bucket lies, if the state does not know it yet. Default: with the defaults. */
-      readonly placement?: number | undefined;
+      /** The bucket as the cluster file has it, if the state does not know it yet. Default: as the defaults. */
+      readonly inFile?: Pick<LoggedBucket, "settings" | "placement"> | undefined;
     }
   /** Makes a bucket. With `placementInFile` it only notes where the rows of a bucket of the cluster file lie. */
   | {
@@ -261,9 +261,9 @@ function overridden(
   command: Extract<Command, { kind: "override" }>,
 ): Partial<ClusterState> {
   const defaults = buckets.get("") as LoggedBucket;
-  const { name, overrides: wanted, placement = defaults.placement } = command;
+  const { name, overrides: wanted, inFile } = command;
   // A bucket that only writes have made goes on following the defaults of the cluster files.
-  const bucket = buckets.get(name) ?? { ...defaults, placement };
+  const bucket = buckets.get(name) ?? { ...defaults, ...inFile };
   const overrides = Object.keys(wanted).length === 0 ? undefined : wanted;
   return {
     buckets: new Map(buckets).set(name, { ...bucket, overrides }),

@@ -63,10 +63,14 @@ const COLUMNS: readonly Column<IndexReport>[] = [
 ];
 
 export function Indexes(): VNode {
-  const content = whenLoaded(useReport<IndexesReport>("v1/indexes", STATUS_EVERY_MS), ({ indexes }) =>
+  const content = whenLoaded(useReport<IndexesReport>("v1/indexes", STATUS_EVERY_MS), ({ indexes, missing }) =>
     indexes.length === 0
       ? h(Command, { text: "murmur index create users byEmail email", why: "lets you find users by a field" })
-      : table("Indexes", indexes, COLUMNS),
+      : [
+          table("Indexes", indexes, COLUMNS),
+          missing.length > 0 &&
+            html`<p class="quiet">The figures lack ${missing.map(({ node }) => node).join(", ")}.</p>`,
+        ],
   );
   return h(Section, { title: "Indexes", note: "each replica of a value counts" }, content);
 }

@@ -9,6 +9,8 @@ import {
   changeableOf,
   fittingOverrides,
 } from "../../../core/config/bucket-overrides.js";
+import { fixedCountOf } from "../../../core/config/cluster.js";
+import { totalOf } from "../../../core/ring/missing-copies.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
 import { bucketReport } from "../layout/bucket-origins.js";
@@ -103,9 +105,11 @@ async function changeBucket(call: RouteCall<Change>): Promise<ChangedBucket | Pr
     const overrides = overridesAfter(before, name, query);
     if (overrides instanceof Problem) return overrides;
     changed = !isDeepStrictEqual(overrides, before.state.buckets.get(name)?.overrides ?? {});
-    // The log may not have noted yet where a new bucket of the cluster file lies.
-    const placement = edge.reports.cluster().buckets.find(({ bucket }) => bucket === name)?.placement;
-    return changed ? { kind: "override", name, overrides, placement } : undefined;
+    if (!changed) return undefined;
+    const { buckets, defaults } = edge.reports.cluster();
+    const { placement = 0 } = buckets.find(({ bucket }) => bucket === name) ?? defaults;
+    const inFile = before.state.buckets.has(name) ? undefined : { settings: edge.bucket(name), placement };
+    return { kind: "override", name, overrides, inFile };
   });
   if (view instanceof Problem) return view;
   return { node: view.self, ...bucketReport(edge, edge.reports.settings().file, name), changed };
@@ -127,5 +131,15 @@ function overridesAfter(view: ClusterView, name: string, change: Change): Bucket
     const isKept = setting in before && change.reset !== "all" && !change.reset.includes(setting);
     return isKept ? [[setting, before[setting]]] : [];
   });
-  return fittingOverrides(present, Object.fromEntries(entries));
+  const after = fittingOverrides(present, Object.fromEntries(entries));
+  for (const use of ["read", "write"] as const) {
+    // The replication may have been lowered while the level was overridden.
+    const level = present.withoutOverrides?.consistency[use] ?? "ONE";
+    if (use in before && !(use in after) && (fixedCountOf(level) ?? 0) > totalOf(present.replication)) {
+      return conflict(
+        `a reset would give ${name} the ${use} level ${level}, for which it has too few replicas: keep that override`,
+      );
+    }
+  }
+  return after;
 }
