@@ -1,4 +1,4 @@
-/** Defects of the writes of DynamoDB's items: each lacks one guard. */
+/** Defects of the writes of DynamoDB's items, and of their indexes: each lacks one guard. */
 
 import type { DirectedMutant } from "./mutant.js";
 
@@ -23,6 +23,12 @@ export const ITEM_MUTANTS: readonly DirectedMutant[] = [
     defect: "updates that have shared a write are evaluated again after an unknown outcome",
     killedBy: [WRITES, "an unknown outcome"],
     edits: [{ file: CHANGES, find: "!thrown.failure.mayHaveApplied", replace: "true" }],
+  },
+  {
+    name: "large-bucket-passes-for-empty",
+    defect: "a new index skips the rows of a bucket that the key directory does not cover",
+    killedBy: ["core/indexes/index-upkeep.test", "does not pass for empty"],
+    edits: [{ file: "core/replica/directory.js", find: "return this.upkeep.isComplete(bucket) &&", replace: "return" }],
   },
   {
     name: "deleted-table-takes-writes",

@@ -37,7 +37,7 @@ export function sizeOf(item: Item | undefined): number {
   return item === undefined ? 0 : itemBytes(item);
 }
 
-export class Capacity {
+class Capacity {
   private readonly byTable = new Map<string, Units>();
 
   constructor(

@@ -52,6 +52,8 @@ const CONFLICTS: ConflictErrors = {
   isConflict: (thrown) => thrown instanceof NodeFailure && thrown.failure.kind === "unmet",
   lastingConflict: () => CONTENDED,
 };
+/** A change waits for others this many times its deadline, because SDKs do not repeat a cancelled transaction. */
+const PATIENCE = 3;
 /** The longest pause before the first retry. */
 const PAUSE_MS = 2;
 /** No further change joins those that have worked so long, because the node serves nobody else meanwhile. */
@@ -103,7 +105,7 @@ class Group extends WaitingGroup<Member> {
   }
 
   add(change: Change): Promise<readonly Edit[]> {
-    const untilMs = performance.now() + this.cells.deadlineMs(change.targets.length, change.bytes);
+    const untilMs = performance.now() + PATIENCE * this.cells.deadlineMs(change.targets.length, change.bytes);
     this.bytes += change.bytes;
     return new Promise((resolve, reject) => this.members.push({ change, untilMs, resolve, reject }));
   }
@@ -120,7 +122,7 @@ class Group extends WaitingGroup<Member> {
     const changes = this.members.slice(0, count).map(({ change }) => change);
     const turn = this.turns.begin([...this.ids]);
     const deadlineMs = this.cells.deadlineMs(this.ids.size, this.bytes);
-    const retries = { turn, deadlineMs, pauseMs: PAUSE_MS, errors: CONFLICTS };
+    const retries = { turn, deadlineMs: PATIENCE * deadlineMs, pauseMs: PAUSE_MS, errors: CONFLICTS };
     for (const result of await retryConflicts(retries, () => tryOnce(this.cells, changes, deadlineMs))) {
       const member = this.members.shift() as Member;
       if ("edits" in result) member.resolve(result.edits);

@@ -1,4 +1,6 @@
-/** The errors of operations on items that are no fault of the request. */
+/**
+ * The errors of operations on items that are no fault of the request.
+ */
 import type { Failure } from "../../../core/coordinator/coordinator.js";
 import { DynamoError } from "../errors.js";
 import { errorOfFailure } from "../failures.js";

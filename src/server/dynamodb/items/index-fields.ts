@@ -1,4 +1,6 @@
-/** How the key attributes of a table's secondary index become the fields of an index of its bucket. */
+/**
+ * How the key attributes of a table's secondary index become the fields of an index of its bucket.
+ */
 import { type FieldType, typedField } from "../../../core/config/index-definition.js";
 import type { KeyAttribute } from "../tables/table.js";
 

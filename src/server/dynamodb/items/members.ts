@@ -1,4 +1,6 @@
-/** The members that the requests of several operations have. */
+/**
+ * The members that the requests of several operations have.
+ */
 import { oneOf, required, text } from "../shapes.js";
 import { tableName } from "../tables/names.js";
 

@@ -1,4 +1,6 @@
-/** Query: the items with one partition key, of a table or of an index, in the order of their sort keys. */
+/**
+ * Query: the items with one partition key, of a table or of an index, in the order of their sort keys.
+ */
 import { type IndexQuery, matches } from "../../../core/indexes/terms.js";
 import { asBuffer, utf8 } from "../../../util/bytes.js";
 import { invalid } from "../errors.js";

@@ -1,4 +1,6 @@
-/** What Query and Scan have in common: which table or index they read, where they start, and what they return of an item. */
+/**
+ * What Query and Scan have in common: which table or index they read, where they start, and what they return of an item.
+ */
 import { excerpt, invalid, invalidParameter } from "../errors.js";
 import { projectedNames } from "../expressions/projection.js";
 import type { Expressions } from "../expressions/request.js";

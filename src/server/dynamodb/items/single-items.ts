@@ -1,4 +1,6 @@
-/** GetItem, PutItem, UpdateItem and DeleteItem. */
+/**
+ * GetItem, PutItem, UpdateItem and DeleteItem.
+ */
 import { invalid } from "../errors.js";
 import { GET_MEMBERS, UPDATE_ITEM_MEMBERS, WRITE_MEMBERS } from "../expressions/parameters.js";
 import { project } from "../expressions/projection.js";

@@ -1,4 +1,6 @@
-/** Where the items of a page come from: the cells of one key, the entries of an index, or the listing of a bucket. */
+/**
+ * Where the items of a page come from: the cells of one key, the entries of an index, or the listing of a bucket.
+ */
 import type { ListOutcome, ListPosition } from "../../../core/coordinator/list.js";
 import type { RangeOutcome } from "../../../core/coordinator/range.js";
 import type { FindOutcome } from "../../../core/indexes/find.js";

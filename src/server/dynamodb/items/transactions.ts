@@ -1,4 +1,6 @@
-/** TransactGetItems and TransactWriteItems. */
+/**
+ * TransactGetItems and TransactWriteItems.
+ */
 import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
 import { DynamoError, invalid } from "../errors.js";
 import { CONDITION_MEMBERS, PROJECTION_MEMBERS, UPDATE_MEMBERS } from "../expressions/parameters.js";
