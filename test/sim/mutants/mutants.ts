@@ -12,6 +12,7 @@ import { EXPRESSION_MUTANTS } from "./expression-mutants.js";
 import { FEED_MUTANTS } from "./feed-mutants.js";
 import { HOLD_MUTANTS } from "./hold-mutants.js";
 import { DIRECTED_INDEX_MUTANTS, INDEX_MUTANTS } from "./index-mutants.js";
+import { ITEM_MUTANTS } from "./item-mutants.js";
 import { LAYOUT_MUTANTS } from "./layout-mutants.js";
 import { isDirected, type Mutant } from "./mutant.js";
 import { RANGE_MUTANTS } from "./range-mutants.js";
@@ -52,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...DIRECTED_TRANSACTION_MUTANTS,
   ...TURN_MUTANTS,
+  ...ITEM_MUTANTS,
   ...VALIDATION_MUTANTS,
   ...AGREEMENT_MUTANTS,
   ...EXPIRY_MUTANTS,
