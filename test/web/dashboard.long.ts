@@ -394,7 +394,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await fetch(`${cluster.urls[1]}/v1/buckets/users/keys/late?r=ALL`, { headers });
     await cluster.heal();
     await go("slow", "users");
-    await sees(/get users\/late at ALL.*n3 [\d,]+\sms.*404n2, http.*<img src=x/);
+    await sees(/get users\/late at ALL.*n3: [\d,]+\sms.*404n2, http.*<img src=x/);
     await look("slow");
     assertQuiet();
   },

@@ -15,6 +15,7 @@ import type { Features } from "../config/bucket-features.js";
 import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
 import type { ClearRequest } from "../coordinator/clear.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
+import type { ReplicaWait } from "../coordinator/late-calls.js";
 import type { ListOutcome, ListRequest } from "../coordinator/list.js";
 import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
 import type { Attempt } from "../coordinator/repeated-write.js";
@@ -29,7 +30,6 @@ import type { PubSubApi } from "../pubsub/pubsub.js";
 import type { FlushOutcome, HintStatus } from "../repair/hint-delivery.js";
 import type { RepairOrder, RepairStatus } from "../repair/repair.js";
 import type { LossSummary } from "../replica/lost-data.js";
-import type { ReplicaWait } from "../rpc/late-calls.js";
 import type { HoldApi } from "./cluster-hold.js";
 import type { RequestScope } from "./request-scope.js";
 

@@ -25,6 +25,7 @@ import { type BatchOutcome, type BatchRequest, batch } from "../coordinator/batc
 import { type ClearRequest, clear } from "../coordinator/clear.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
 import { type HotKey, keyNameOf } from "../coordinator/hot-keys.js";
+import type { ReplicaWait } from "../coordinator/late-calls.js";
 import { type ListOutcome, type ListRequest, list } from "../coordinator/list.js";
 import type { LostUpdate } from "../coordinator/lost-updates.js";
 import { type RangeOutcome, type RangeRequest, range } from "../coordinator/range.js";
@@ -50,7 +51,6 @@ import { rebuildingText } from "../replica/readiness.js";
 import { isDropped, publicNameOf, storedNameOf } from "../ring/generations.js";
 import { Ring } from "../ring/ring.js";
 import { firstTopology, type Progress, type Topology } from "../ring/topology.js";
-import type { ReplicaWait } from "../rpc/late-calls.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
 import { isVacant } from "./buckets.js";
@@ -492,7 +492,8 @@ export class Node implements NodeApi {
   }
 
   waitedFor(scope: RequestScope, sinceMs: number): readonly ReplicaWait[] {
-    return this.parts.network.rpc.waits(callFilterOf(this.stored(scope), this.ring), sinceMs);
+    const { lateCalls, rpc } = this.parts.network;
+    return lateCalls.waits(callFilterOf(scope, this.ring), rpc.openCalls(), sinceMs, this.world.clock.nowMs());
   }
 
   /** The keys with the most requests to this node, the hottest first. */

@@ -1,14 +1,15 @@
 /**
- * What a client's request is about, and which calls to replicas belong to it (rpc/late-calls.ts).
+ * What a client's request is about, and which calls to replicas belong to it (coordinator/late-calls.ts).
  */
 
 import { NO_BYTES } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { turnKeyOf } from "../agreement/turns/request-turn.js";
 import type { ReadRequest } from "../coordinator/coordinator.js";
+import type { CallFilter } from "../coordinator/late-calls.js";
 import { encodeRow, orderedToken } from "../replica/rows.js";
+import { storedNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
-import type { CallFilter } from "../rpc/late-calls.js";
 
 /** The calls of requests that name no keys. Those that find keys may go on to read them. */
 const KINDS = {
@@ -29,9 +30,14 @@ export type RequestScope =
 const KEYS_MAX = 256;
 
 export function callFilterOf(scope: RequestScope, ring: Ring): CallFilter {
-  if ("work" in scope) return { rows: [], turns: [], kinds: KINDS[scope.work], bucket: scope.bucket };
-  const rowOf = ({ bucket, key, sort = NO_BYTES }: NamedKey): Uint8Array =>
-    encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
+  const { drops } = ring.topology;
+  if ("work" in scope) {
+    return { rows: [], turns: [], kinds: KINDS[scope.work], bucket: scope.bucket && storedNameOf(drops, scope.bucket) };
+  }
+  const rowOf = ({ bucket: name, key, sort = NO_BYTES }: NamedKey): Uint8Array => {
+    const bucket = storedNameOf(drops, name);
+    return encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
+  };
   const rows = scope.keys.slice(0, KEYS_MAX).map(rowOf);
   return { rows, turns: rows.map((row) => turnKeyOf(row, false).name), kinds: [], bucket: undefined };
 }

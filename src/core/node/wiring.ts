@@ -22,6 +22,7 @@ import { withRelays } from "../coordinator/datacenter-relay.js";
 import { DeadCells } from "../coordinator/dead-cells.js";
 import { PendingHintBytes } from "../coordinator/hinted-handoff.js";
 import { HotKeys } from "../coordinator/hot-keys.js";
+import { LateCalls } from "../coordinator/late-calls.js";
 import { LostUpdates } from "../coordinator/lost-updates.js";
 import { type OwnAnswer, read, repairByRead } from "../coordinator/read.js";
 import { Latencies, withLatencyTracking } from "../coordinator/replica-latency.js";
@@ -73,7 +74,6 @@ import { Tombstones } from "../replica/tombstones.js";
 import type { Layout } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
 import { hasClusterLog, type Topology } from "../ring/topology.js";
-import { LATE_SHARE } from "../rpc/late-calls.js";
 import { EventLoopLag, LoadShedder } from "../rpc/load-shedding.js";
 import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
@@ -338,8 +338,9 @@ function openNetwork({ node, incarnation }: Pick<Opened, "node" | "incarnation">
   const lag = new EventLoopLag(world.clock);
   const shedder = new LoadShedder(lag, limits, world.meter);
   const diskQueue = new DiskQueue(world.storage, limits, firstScanOf, (scan) => all().local.pages.readsOf(scan));
+  const lateCalls = new LateCalls(limits.slowRequestMs);
   const rpc = new Rpc(self, turn, ring, {
-    lateMs: limits.slowRequestMs * LATE_SHARE,
+    onEnded: (call, isAnswered) => lateCalls.onEnded(call, world.clock.nowMs(), isAnswered),
     waitForDisk: (request, onDone) => diskQueue.wait(request, onDone),
     refusal: (request, remainingMs) => shedder.refusal(request, remainingMs),
     onRequest: (from, request, reply) => host.onRequest(from, request, reply),
@@ -361,7 +362,7 @@ function openNetwork({ node, incarnation }: Pick<Opened, "node" | "incarnation">
   const { transport } = world;
   const earliestOf = (peer: NodeId) => peers.earliestOf(peer);
   const diskNews = new DiskNewsExchange({ transport, emptyDisk, lostData, horizon, others, isAlive, earliestOf });
-  return { lag, rpc, peers, diskNews };
+  return { lag, rpc, peers, diskNews, lateCalls };
 }
 
 /** The access tokens, which all nodes share. */

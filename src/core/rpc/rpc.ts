@@ -21,7 +21,6 @@ import type { Turn } from "../turn.js";
 import { AtMostOnce } from "./at-most-once.js";
 import { kindByte, readMessage, writeMessage } from "./codec.js";
 import { laneOf } from "./lanes.js";
-import { type CallFilter, LateCalls, type ReplicaWait, type SentCall } from "./late-calls.js";
 import {
   type Entry,
   type Forwarded,
@@ -40,8 +39,6 @@ import {
 
 /** The node that serves the requests. */
 export interface RpcHost {
-  /** The time from which a call is kept as late (late-calls.ts). Without it, none is. */
-  readonly lateMs?: number;
   /** The reason to refuse a request whose caller waits for `remainingMs` more, or undefined if it is to be executed. */
   refusal(request: Request, remainingMs: number): Refused["reason"] | undefined;
   /**
@@ -55,8 +52,16 @@ export interface RpcHost {
   onAnswered(from: NodeId): void;
   /** A peer has not replied before the deadline. */
   onUnanswered(to: NodeId): void;
+  /** A call has ended, to a peer or to this node itself. */
+  onEnded?(call: SentCall, isAnswered: boolean): void;
   /** A frame has shown that the topology is further than this node knows. Requests wait until it has learnt that. */
   onLaterStep(from: NodeId, step: number): void;
+}
+
+export interface SentCall {
+  readonly to: NodeId;
+  readonly request: Request;
+  readonly sentMs: number;
 }
 
 interface PendingCall extends SentCall {
@@ -104,7 +109,6 @@ export class Rpc {
   private readonly writer = new Writer(SMALL_FRAME_BYTES);
   private readonly world: World;
   private readonly atMostOnce: AtMostOnce;
-  private readonly lateCalls: LateCalls;
   /** The step in each peer's last reply. */
   private readonly steps = new Map<NodeId, number>();
 
@@ -116,7 +120,6 @@ export class Rpc {
     private readonly host: RpcHost,
   ) {
     this.world = turn.world;
-    this.lateCalls = new LateCalls(host.lateMs ?? Number.POSITIVE_INFINITY);
     // The first id is random, because a late reply to the former process of this node must not match a new request.
     this.nextId = this.world.random.u32();
     this.atMostOnce = new AtMostOnce(this.world.random);
@@ -175,9 +178,9 @@ export class Rpc {
     return this.steps.get(node) ?? this.topology.step;
   }
 
-  /** For how long late calls of this filter have been open at each node since `sinceMs`. */
-  waits(filter: CallFilter, sinceMs: number): ReplicaWait[] {
-    return this.lateCalls.waits(filter, this.calls.values(), sinceMs, this.world.clock.nowMs());
+  /** The calls that still wait for their replies. */
+  openCalls(): Iterable<SentCall> {
+    return this.calls.values();
   }
 
   private expect(
@@ -349,7 +352,7 @@ export class Rpc {
     if (call === undefined) return;
     this.calls.delete(id);
     call.cancel();
-    this.lateCalls.onEnded(call, this.world.clock.nowMs(), reply !== undefined);
+    this.host.onEnded?.(call, reply !== undefined);
     call.onReply(reply);
   }
 }

@@ -13,7 +13,7 @@ import { type Column, table } from "./table.js";
 import { ago, KeyLink, keyText, MissingNodes, whenLoaded } from "./texts.js";
 
 const EVERY_MS = 3000;
-const LEAD = "The latest of all nodes. Where no replica was late, the time went to the node itself or to its client.";
+const LEAD = "The latest ones of all nodes, each with the replicas that were late for it.";
 
 interface SlowProps {
   readonly overview: Overview;
@@ -27,8 +27,11 @@ export function SlowRequests({ overview, bucket }: SlowProps): VNode {
     { title: "Took", isNumber: true, cell: ({ ms }) => msText(ms) },
     { title: "Waited for", cell: waitsOf },
     { title: "Result", cell: ({ result }) => (result === "left" ? "the client left" : result) },
-    { title: "Through", cell: ({ node, protocol }) => `${node}, ${protocol}` },
-    { title: "Ended", cell: ({ at }) => ago(at, Math.max(overview.at, Date.parse(at))) },
+    { title: "Through", cell: ({ node, protocol }) => html`<div class="one-line">${node}, ${protocol}</div>` },
+    {
+      title: "Ended",
+      cell: ({ at }) => html`<div class="one-line">${ago(at, Math.max(overview.at, Date.parse(at)))}</div>`,
+    },
     { title: "Caller", cell: callerOf },
   ];
   const draw = ({ requests, thresholdMs, skipped, missing }: SlowReport) => html`
@@ -57,16 +60,22 @@ function msText(ms: number): string {
 }
 
 function subjectOf({ operation, level, buckets, key, keys }: SlowRequest): VNode {
+  return html`${operation} ${nameOf(buckets, key)}${keys > 1 && ` (${counted(keys, "key")})`}${level && ` at ${level}`}`;
+}
+
+function nameOf(buckets: readonly string[], key: string | undefined): VNode {
   const [bucket = ""] = buckets;
-  const name =
-    key === undefined ? html`<span class="mono">${buckets.join(", ")}</span>` : h(KeyLink, { name: { bucket, key } });
-  return html`${operation} ${name}${keys > 1 && ` (${counted(keys, "key")})`}${level && ` at ${level}`}`;
+  if (key === undefined) return html`<span class="mono key">${buckets.join(", ")}</span>`;
+  // The link of a key that was shortened, or is no text, would lead to another key.
+  if (/…$|\ufffd/.test(key)) return html`<span class="mono key">${bucket}/${keyText(key)}</span>`;
+  return h(KeyLink, { name: { bucket, key } });
 }
 
 function waitsOf({ waitedFor }: SlowRequest): ComponentChildren {
   if (waitedFor.length === 0) return undefined;
   return waitedFor.map(
-    ({ node, ms, answered }) => html`<div><b class="mono">${node}</b> ${msText(ms)}${!answered && ", no answer"}</div>`,
+    ({ node, ms, answered }) =>
+      html`<div class="one-line"><b class="mono">${node}</b>: ${msText(ms)}${!answered && ", no answer"}</div>`,
   );
 }
 

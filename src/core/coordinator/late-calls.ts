@@ -8,17 +8,12 @@
 import { wordAt } from "../../util/bytes.js";
 import type { NodeId } from "../ports.js";
 import { bucketOfRow, TOKEN_OFFSET } from "../replica/rows.js";
-import type { Request } from "./messages.js";
+import type { Request } from "../rpc/messages.js";
+import type { SentCall } from "../rpc/rpc.js";
 
 /** A request may consist of several rounds, so a call is late at this share of the time at which a request is slow. */
-export const LATE_SHARE = 0.2;
+const LATE_SHARE = 0.2;
 const CALLS_MAX = 2048;
-
-export interface SentCall {
-  readonly to: NodeId;
-  readonly request: Request;
-  readonly sentMs: number;
-}
 
 /** The calls that a request makes: those about its rows and turns, and those of its kinds in its bucket or in any. */
 export interface CallFilter {
@@ -54,8 +49,11 @@ interface LateCall extends Subject {
 export class LateCalls {
   private readonly calls: LateCall[] = [];
   private next = 0;
+  private readonly lateMs: number;
 
-  constructor(private readonly lateMs: number) {}
+  constructor(slowRequestMs: number) {
+    this.lateMs = slowRequestMs * LATE_SHARE;
+  }
 
   onEnded(sent: SentCall, nowMs: number, isAnswered: boolean): void {
     const call = this.ifLate(sent, nowMs, isAnswered);

@@ -1,9 +1,10 @@
 /** Which replicas a slow request has waited for, in simulated time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { LateCalls } from "../../../src/core/coordinator/late-calls.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import type { RequestScope } from "../../../src/core/node/request-scope.js";
-import { LateCalls } from "../../../src/core/rpc/late-calls.js";
+import { callFilterOf, type RequestScope } from "../../../src/core/node/request-scope.js";
+import type { Ring } from "../../../src/core/ring/ring.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { keyOf, putOf, QUORUM } from "../agreement/transactions/transaction-cluster.js";
 import { BUCKET, IndexedCluster } from "../indexed-cluster.js";
@@ -74,7 +75,7 @@ test("each kind of request names the late replica, and no other", () => {
 });
 
 test("calls at the same time count once, earlier ones only if they were answered, and few are kept", () => {
-  const calls = new LateCalls(20);
+  const calls = new LateCalls(100);
   const rows = [new Uint8Array(16)];
   const sent = (to: string, sentMs: number) => ({ to, sentMs, request: { kind: "read", rows } as const });
   const waits = () =>
@@ -92,4 +93,9 @@ test("calls at the same time count once, earlier ones only if they were answered
     waits().map(({ node }) => node),
     ["n6", "n5"],
   );
+});
+
+test("the calls of a bucket that was dropped and made again are found under its stored name", () => {
+  const ring = { topology: { drops: { generations: new Map([[BUCKET, { step: 7 }]]) } } } as unknown as Ring;
+  assert.match(callFilterOf({ work: "list", bucket: BUCKET }, ring).bucket ?? "", /^orders.7$/);
 });
