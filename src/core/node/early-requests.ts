@@ -1,8 +1,8 @@
 /**
  * Clients' requests that arrive before the node can serve them, because it has just started and has not compared its
- * clock with its peers' yet.
+ * clock with its peers' yet, or has not fetched the changes of the cluster that it has missed.
  *
- * The comparison takes milliseconds, so the requests wait instead of failing. After half of its time a request starts
+ * Both take milliseconds, so the requests wait instead of failing. After half of its time a request starts
  * in any case. If the node is still not able to serve it, it fails with the reason.
  */
 
@@ -18,12 +18,32 @@ const WAITING_SHARE = 0.5;
 export class EarlyRequests {
   private readonly waiting = new Set<() => void>();
 
-  constructor(private readonly clock: Clock) {}
+  /** The latest step of the topology that a peer had when this node started. */
+  private stepOfPeers = 0;
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly ring: { readonly step: number },
+    private readonly isCompared: () => boolean,
+  ) {}
+
+  /** Peers refuse a node that is two steps behind, but its own replica would answer with the rows of a dropped bucket. */
+  get isOver(): boolean {
+    return this.isCompared() && this.ring.step + 1 >= this.stepOfPeers;
+  }
+
+  onLaterStep(step: number): void {
+    if (!this.isCompared()) this.stepOfPeers = Math.max(this.stepOfPeers, step);
+  }
 
   /** Calls `begin` once, with the request and the rest of its time. */
   add<Request extends Timed>(request: Request, begin: (request: Request) => void): void {
     const cameMs = this.clock.nowMs();
-    const cancel = this.clock.after(deadlineOf(request) * WAITING_SHARE, () => start());
+    const cancel = this.clock.after(deadlineOf(request) * WAITING_SHARE, () => {
+      // A node that cannot store the state must not delay each of its requests.
+      if (this.isCompared()) this.stepOfPeers = 0;
+      start();
+    });
     const start = () => {
       cancel();
       this.waiting.delete(start);
@@ -32,9 +52,9 @@ export class EarlyRequests {
     this.waiting.add(start);
   }
 
-  /** Begins all waiting requests, because the node can serve them now. */
+  /** Begins all waiting requests, if the node can serve them now. */
   beginAll(): void {
-    for (const start of this.waiting) start();
+    if (this.isOver) for (const start of this.waiting) start();
   }
 }
 

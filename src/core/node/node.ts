@@ -144,14 +144,17 @@ export class Node implements NodeApi {
     this.ring = new Ring(layout, self, config, hasLog ? topology : withDeclaredFeatures(topology, config));
     this.turn = new Turn(world);
     this.world = this.turn.world;
-    this.early = new EarlyRequests(this.world.clock);
+    this.early = new EarlyRequests(this.world.clock, this.ring, () => this.parts.network.peers.skew.isCompared);
     this.parts = this.turn.run(() =>
       openParts(
         this.turn,
         this.ring,
         { ...options, config },
         {
-          onLaterStep: (from) => this.clusterLogPart?.fetch(from),
+          onLaterStep: (from, step) => {
+            if (hasLog) this.early.onLaterStep(step);
+            this.clusterLogPart?.fetch(from);
+          },
           clusterState: () => this.clusterLogPart?.state,
           onDoubted: () => this.clusterLogPart?.onStoreDoubted(),
           onRequest: (from, request, reply) => this.onRequest(from, request, reply),
@@ -168,6 +171,7 @@ export class Node implements NodeApi {
       ),
     );
     const { turn, ring, parts } = this;
+    ring.onTopology(() => this.early.beginAll());
     this.peers = new PeerSurvey(turn, ring, parts.network, options.answerSurvey);
     this.hold = new ClusterHold(turn, parts);
     this.clusterLogPart =
@@ -271,7 +275,7 @@ export class Node implements NodeApi {
       const answer = (outcome: ChangesOutcome) => this.turn.answer(() => done(outcome));
       endWait = this.parts.feeds.readers.read(isWaitOver ? { ...begun, waitMs: 0 } : begun, answer);
     };
-    this.turn.run(() => (this.parts.network.peers.skew.isCompared ? begin(request) : this.early.add(request, begin)));
+    this.turn.run(() => (this.early.isOver ? begin(request) : this.early.add(request, begin)));
     return () => {
       isWaitOver = true;
       if (endWait !== undefined) this.turn.run(endWait);
@@ -536,7 +540,7 @@ export class Node implements NodeApi {
       this.turn.answer(() => done(outcome));
     };
     this.turn.run(() => {
-      if (this.parts.network.peers.skew.isCompared) begin(request, answer);
+      if (this.early.isOver) begin(request, answer);
       else this.early.add(request, (begun) => begin(begun, answer));
     });
   }

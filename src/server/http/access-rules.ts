@@ -5,7 +5,7 @@
  * administrators learn more from the answer 405.
  */
 
-import { hasKeysInBody, splitTarget } from "./address.js";
+import { hasKeysInBody, isInsideBucket, splitTarget } from "./address.js";
 import { ROUTES } from "./routes/admin.js";
 import { parametersOf, patternOf, type RequiredRole, type Route } from "./routes/route.js";
 
@@ -21,7 +21,7 @@ export interface Permission {
 /** The permission that a request needs, or undefined if there is no such path. */
 export function permissionFor(method: string | undefined, target: string): Permission | undefined {
   const isRead = method === "GET" || method === "HEAD";
-  if (target.startsWith(DATA)) return { role: isRead ? "read" : "write", bucket: bucketAfter(target, DATA.length) };
+  if (isInsideBucket(target)) return { role: isRead ? "read" : "write", bucket: bucketAfter(target, DATA.length) };
   // Each item of a batch or a transaction is checked against its bucket: see `Access.rolesRefusal`.
   if (hasKeysInBody(target)) return { role: "token", bucket: undefined };
   const { path, queryText } = splitTarget(target);
@@ -43,6 +43,5 @@ function bucketOf(route: Route, path: string, queryText: string): string | undef
 
 /** The part of the path from `start` to the next slash. The name of a bucket is never encoded. */
 function bucketAfter(path: string, start: number): string {
-  const end = path.indexOf("/", start);
-  return end < 0 ? path.slice(start) : path.slice(start, end);
+  return path.slice(start, path.indexOf("/", start));
 }

@@ -185,3 +185,10 @@ export function changesBucket(target: string): string | undefined {
 export function isBucketName(name: string): boolean {
   return name.length <= BUCKET_CHARACTERS_MAX && /^[\w.-]+$/.test(name);
 }
+
+/** Whether a request is about the keys of a bucket. A path that ends with the bucket's name is one of administration. */
+export function isInsideBucket(target: string): boolean {
+  if (!target.startsWith(BUCKETS_PREFIX)) return false;
+  const end = target.indexOf("/", BUCKETS_PREFIX.length);
+  return end >= 0 && target.lastIndexOf("?", end) < 0;
+}

@@ -115,6 +115,7 @@ test("no old row returns by a hint, a late node or a restored disk, and no new r
   assert.deepEqual(scene.keys(), []);
   assert.ok(scene.set("k0", { op: { kind: "add", by: 7 } }).ok);
   scene.start("n3");
+  assert.equal(kindOf(scene.read("n3", { ...QUORUM, bucket: TRIAL, key: utf8("k9"), level: "ONE" })), "unavailable");
   scene.run(10_000);
   assert.deepEqual([scene.oldRecords, whyDiverged(scene)], [0, undefined]);
   scene.crash("n2");

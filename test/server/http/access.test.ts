@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, mock, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
+import { permissionFor } from "../../../src/server/http/access-rules.js";
 import { openApi } from "../../../src/server/http/openapi/openapi.js";
 import { Access } from "../../../src/server/http/server/access.js";
 import { hashOfToken, newToken, parseTokens, ROLES, type Role, tokenLine } from "../../../src/server/http/tokens.js";
@@ -129,6 +130,7 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "put /v1/settings/{bucket}": ["admin", "admin:users"],
   "delete /v1/buckets/{bucket}": ["admin", "admin:users"],
   "put /v1/feeds/{bucket}": ["admin", "admin:users"],
+  "delete /v1/buckets/{bucket}": ["admin", "admin:users"],
   "delete /v1/feeds/{bucket}": ["admin", "admin:users"],
   "delete /v1/layout/plan": ADMINS,
   "get /v1/tokens": ADMINS,
@@ -356,4 +358,8 @@ test("with a port of its own, administration is refused on the port for clients"
   } finally {
     await own.stop();
   }
+});
+
+test("a slash in the query does not make the drop of a bucket a write of a key", () => {
+  assert.deepEqual(permissionFor("DELETE", "/v1/buckets/users?a=/keys/b"), { role: "admin", bucket: "users" });
 });

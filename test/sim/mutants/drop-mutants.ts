@@ -100,6 +100,12 @@ export const DROP_MUTANTS: readonly DirectedMutant[] = [
     "hears of the drop late",
   ),
   mutant(
+    "serves-at-the-start",
+    "a node that has missed a drop answers before it has fetched the state",
+    ["core/node/early-requests.js", "this.ring.step + 1 >= this.stepOfPeers", "true"],
+    "no old row returns",
+  ),
+  mutant(
     "purges-new-rows",
     "a node that is behind takes a later generation for dropped",
     ["core/ring/generations.js", "began <= step &&", ""],

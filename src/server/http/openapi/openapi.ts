@@ -295,6 +295,7 @@ const IF_MATCH = headerParameter(
 const DATA_PROBLEMS: readonly ProblemCode[] = [
   "bad-request",
   "unknown-host",
+  "bucket-dropped",
   "unavailable",
   "failed",
   "data-lost",

@@ -23,7 +23,7 @@ export const DROP_BUCKET_ROUTE: Route = route({
   summary: "Drops a bucket with its keys, its feed and its indexes. One that cluster.yaml declares goes on, empty.",
   answer: { schema: DROPPED_BUCKET },
   problems: ["bad-request", "forbidden", "not-found", "conflict", "unavailable"],
-  handle: (call) => dropBucket(call, call.path.slice(call.path.lastIndexOf("/") + 1)),
+  handle: (call) => dropBucket(call, call.path.slice("/v1/buckets/".length)),
 });
 
 export async function dropBucket(call: Decider, bucket: string): Promise<DroppedBucket | Problem> {

@@ -11,7 +11,7 @@ const SWITCH = {
   path: "/v1/feeds/{bucket}",
   role: "admin",
   answer: { schema: SWITCHED_FEED },
-  problems: ["bad-request", "forbidden", "conflict", "unavailable"],
+  problems: ["bad-request", "forbidden", "conflict", "bucket-dropped", "unavailable"],
 } as const;
 
 export const FEED_ROUTES: readonly Route[] = [

@@ -41,7 +41,7 @@ export const INDEX_ROUTES: readonly Route[] = [
     subject: "an index",
     parameters: { fields: FIELDS },
     answer: { schema: CHANGED_INDEX, description: "It is there, but may not be built yet." },
-    problems: ["bad-request", "forbidden", "conflict", "unavailable"],
+    problems: ["bad-request", "forbidden", "conflict", "bucket-dropped", "unavailable"],
     handle: (call) => createIndex(call, call.query.fields),
   }),
   route({

@@ -13,7 +13,7 @@ import type { Limits } from "../../../core/config/limits.js";
 import type { Meter } from "../../../core/ports.js";
 import { parseDurationMs } from "../../../util/text.js";
 import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
-import { changesBucket, hasKeysInBody } from "../address.js";
+import { changesBucket, hasKeysInBody, isInsideBucket } from "../address.js";
 import { Problem } from "../problem.js";
 import { PUBLISH_PATH, type SlowHttp } from "../slow/slow-http.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
@@ -116,7 +116,7 @@ export class Admission {
 /** The kind of a request, by its method and its raw path; undefined if it is not about data and is always accepted. */
 export function requestKindOf(method: string | undefined, target: string): RequestKind | undefined {
   if (target.startsWith("/v1/batch") || target.startsWith("/v1/transaction")) return "many";
-  if (!target.startsWith("/v1/buckets/")) return undefined;
+  if (!isInsideBucket(target)) return undefined;
   if (method !== "GET" && method !== "HEAD") return "write";
   // A bucket's name has no slash: what follows its first one is `keys`, `keys/…` or `keys64/…`.
   const end = target.indexOf("/", 12);
