@@ -130,7 +130,6 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "put /v1/settings/{bucket}": ["admin", "admin:users"],
   "delete /v1/buckets/{bucket}": ["admin", "admin:users"],
   "put /v1/feeds/{bucket}": ["admin", "admin:users"],
-  "delete /v1/buckets/{bucket}": ["admin", "admin:users"],
   "delete /v1/feeds/{bucket}": ["admin", "admin:users"],
   "delete /v1/layout/plan": ADMINS,
   "get /v1/tokens": ADMINS,

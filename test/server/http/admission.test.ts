@@ -112,7 +112,8 @@ describe("admission control", () => {
       ["GET", "/v1/cluster", undefined],
       ["GET", "/health/ready", undefined],
       ["GET", "/metrics", undefined],
-      ["GET", "/v1/buckets/", "many"],
+      ["GET", "/v1/buckets/b/", "many"],
+      ["DELETE", "/v1/buckets/b", undefined],
     ] as const;
     for (const [method, target, work] of expected)
       assert.equal(requestKindOf(method, target), work, `${method} ${target}`);

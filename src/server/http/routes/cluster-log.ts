@@ -114,7 +114,7 @@ function creation(view: ClusterView, name: string, settings: BucketConfig): Comm
   const isKnown = (wasDropped ? view.config : view.state).buckets.has(name);
   const present = settingsOf(view, name);
   const [was, wanted] = [present, settings].map((each) => replicationText(each.replication));
-  const holder = isKnown || [...view.reports.keys()].find((node) => factsOf(view, node).buckets?.includes(name));
+  const holder = isKnown || holderOf(view, name);
   const subject = `the bucket ${name} ${isKnown ? "is there" : `has keys already (at ${holder})`}`;
   if (holder && kindOfRows(present) !== kindOfRows(settings)) {
     const remedy =
@@ -159,4 +159,12 @@ function flagsFor(present: BucketConfig, wanted: BucketConfig): string {
     if (text === settingText(changeableOf(present), name)) return [];
     return `--${name === "hedgeBudget" ? "hedge-budget" : name} ${text.includes("(") ? `'${text}'` : text}`;
   }).join(" ");
+}
+
+/** A node that has keys of the bucket. One that is two steps behind its last drop still tells of the dropped keys. */
+function holderOf(view: ClusterView, name: string): string | undefined {
+  const dropStep = view.state.topology.drops?.generations.get(name)?.step ?? 0;
+  return [...view.reports].find(
+    ([node, { step }]) => step + 1 >= dropStep && factsOf(view, node).buckets?.includes(name),
+  )?.[0];
 }

@@ -53,12 +53,19 @@ export class BucketMetrics {
 
   private of(bucket: string): BucketLabels {
     if (this.labeled.size < Math.min(this.buckets.size, LABELED_MAX)) this.labelNewBuckets();
+    const labels = this.labeled.get(bucket);
+    if (labels !== undefined || this.labeled.size >= LABELED_MAX || !this.buckets.has(bucket))
+      return labels ?? this.others;
+    // A dropped bucket keeps its series, so the sizes do not show each new one.
+    this.labelNewBuckets();
     return this.labeled.get(bucket) ?? this.others;
   }
 
   /** Makes the labels of declared buckets that have none yet. Buckets are also created while the node runs. */
   private labelNewBuckets(): void {
-    const names = [...this.buckets.keys()].slice(0, LABELED_MAX).filter((name) => !this.labeled.has(name));
+    const names = [...this.buckets.keys()]
+      .filter((name) => !this.labeled.has(name))
+      .slice(0, LABELED_MAX - this.labeled.size);
     for (const name of names) this.labeled.set(name, name === OTHER ? this.others : labelsOf(name));
     // Prometheus sees no increase in a counter that appears with 1, so an alert would miss the first failure.
     for (const { ok, failed } of [...this.labeled.values(), this.others]) {
