@@ -25,6 +25,10 @@ export class KeyQueues<Target extends Key, Group extends Placed, Single = never>
   /** `runNext` takes at least one entry out of the queue before it returns. Its promise never rejects. */
   constructor(private readonly runNext: (target: Target, queue: (Group | Single)[]) => Promise<unknown>) {}
 
+  isBusy(id: string): boolean {
+    return this.queues.has(id);
+  }
+
   waitingFor(id: string): readonly (Group | Single)[] {
     return this.queues.get(id) ?? [];
   }

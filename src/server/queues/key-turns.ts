@@ -49,6 +49,10 @@ export class KeyTurns {
     });
   }
 
+  isContended(key: string): boolean {
+    return this.byKey.has(key);
+  }
+
   /** `keys` are the ids of targets. */
   begin(keys: string[]): KeyTurn {
     let own: Ticket | undefined;

@@ -124,6 +124,17 @@ test("the bucket of a table takes no native writes, and commands find it by the 
   await run("bucket", "set", TableName, "--feed", "on");
   await db.ok("PutItem", { TableName, Item: Key });
   for (const command of ["export", "changes"]) assert.match((await run(command, TableName)).stdout, /"S":"a"/, command);
+  // A page of the export ends at a sort key that is longer than those of other buckets.
+  await db.ok(
+    "CreateTable",
+    tableNamed("Files", { KeySchema: keySchema("id", "part"), ...defined({ id: "S", part: "B" }) }),
+  );
+  for (const byte of [1, 2, 3, 4]) {
+    const part = { B: Buffer.alloc(1024, byte).toString("base64") };
+    await db.ok("PutItem", { TableName: "Files", Item: { ...Key, part, body: { S: "x".repeat(400_000) } } });
+  }
+  assert.equal((await run("export", "Files")).stdout.match(/"part"/g)?.length, 4);
+  await db.ok("DeleteTable", { TableName: "Files" });
   const buckets = await bucketsAt(url);
   const bucket = buckets.find(({ table }) => table === TableName)?.bucket as string;
   const catalog = buckets.find((each) => each.bucket.startsWith("dynamodb.") && !each.table)?.bucket;

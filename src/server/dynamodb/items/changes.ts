@@ -85,6 +85,11 @@ export class Changes {
 
   /** Resolves to the edits of the change, once they are stored. */
   make(change: Change): Promise<readonly Edit[]> {
+    const { address, isBlind } = change.targets[0] as Target;
+    // A plain put or delete cannot lose a race. It queues only where it could make others lose theirs again and again.
+    const isPlain = isBlind && change.targets.length === 1;
+    if (isPlain && !this.queues.isBusy(address.id) && !this.turns.isContended(address.id))
+      return this.makeAtOnce(change, address);
     const addresses = change.targets.map(({ address }) => address);
     let group = this.queues.groupToJoin(addresses, TRANSACTION_KEYS_MAX);
     if (group === undefined || group.bytes + change.bytes > this.cells.edge.limits.valueBytesMax) {
@@ -92,6 +97,13 @@ export class Changes {
     }
     this.queues.place(group, addresses);
     return group.add(change);
+  }
+
+  private async makeAtOnce(change: Change, { bucket, key, sort }: Address): Promise<readonly Edit[]> {
+    const edits = change.evaluate([undefined]);
+    const op = edits[0]?.op;
+    if (op !== undefined) await this.cells.write({ bucket, key, sort, op }, this.cells.deadlineMs(1, change.bytes));
+    return edits;
   }
 }
 

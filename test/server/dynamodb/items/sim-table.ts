@@ -43,7 +43,12 @@ export class SimTable {
   private pending = 0;
 
   constructor(schema: Partial<Table> = {}, nodes = 1, limits: Partial<Limits> = {}) {
-    const cluster = new IndexedCluster({ nodes, limits, buckets: { [BUCKET]: AGREED_ROWS, catalog: AGREED_ROWS } });
+    const cluster = new IndexedCluster({
+      nodes,
+      limits,
+      partitions: 8,
+      buckets: { [BUCKET]: AGREED_ROWS, catalog: AGREED_ROWS },
+    });
     this.cluster = cluster;
     this.table = { name: TableName, bucket: BUCKET, partitionKey: { name: "pk", type: "S" }, ...schema, indexes: [] };
     for (const index of schema.indexes ?? []) this.addIndex(index);
