@@ -20,7 +20,7 @@ for (const page of Object.keys(TABLES)) {
 test("docs/README.md leads to every page", () => {
   const index = pageText("docs/README.md");
   const pages = readdirSync(new URL("docs/", ROOT), { recursive: true, encoding: "utf8" }).filter(
-    (name) => name.endsWith(".md") && name !== "README.md",
+    (name) => name.endsWith(".md") && name !== "README.md" && !pageText(`docs/${name}`).startsWith("# Moved\n"),
   );
   const missing = pages.filter((name) => !index.includes(`](${name}) |`));
   assert.deepEqual(missing, []);

@@ -7,6 +7,7 @@ import { codeList, commentsIn, tableOf } from "./markdown.js";
 
 interface Operation {
   readonly summary: string;
+  readonly description?: string;
   readonly parameters?: readonly { readonly name: string; readonly in: string }[];
 }
 
@@ -24,11 +25,11 @@ export function routesTable(): string {
   return tableOf(["request", "query parameters", "role", "what it returns or does"], rows);
 }
 
-function rowOf(method: string, path: string, { summary, parameters = [] }: Operation): string[] {
+function rowOf(method: string, path: string, { summary, description = "", parameters = [] }: Operation): string[] {
   const role = permissionFor(method, path.replace(/[{}]/g, ""))?.role;
   if (role === undefined) throw new Error(`${method} ${path} is described, but no rule of access knows it`);
   const names = parameters.filter((each) => each.in === "query").map(({ name }) => name);
-  return [`\`${method} ${path}\``, codeList(names), ROLE_WORDS[role] ?? `\`${role}\``, summary];
+  return [`\`${method} ${path}\``, codeList(names), ROLE_WORDS[role] ?? `\`${role}\``, `${summary} ${description}`];
 }
 
 export function errorsTable(): string {
