@@ -88,7 +88,6 @@ async function changeBucket(call: RouteCall<Change>): Promise<ChangedBucket | Pr
   const name = path.slice(path.lastIndexOf("/") + 1);
   if (!isBucketName(name)) return badRequest(BUCKET_NAME_EXPECTED);
   const given = CHANGEABLE.filter((setting) => query[setting] !== undefined);
-  if (given.length + query.reset.length === 0) return badRequest(`give at least one of ${NAMES} and reset`);
   const twice = query.reset === "all" ? undefined : query.reset.find((setting) => given.includes(setting));
   if (twice !== undefined) return badRequest(`${twice} is both set and reset: leave out one of the two`);
   let changed = false;
