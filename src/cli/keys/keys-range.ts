@@ -4,6 +4,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { isBucketName } from "../../server/http/address.js";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { bucketNamed, sayIfUnknown } from "../connection/bucket-names.js";
@@ -24,7 +25,16 @@ interface ListOptions extends KeyOptions {
 }
 
 export async function list(name: string, options: ListOptions): Promise<ExitCode> {
-  const bucket = await bucketNamed(name, options);
+  if (options.after !== undefined || !isBucketName(name)) return listBucket(await bucketNamed(name, options), options);
+  checkBucket(name);
+  // A bucket that has keys comes before a table of its name, so most listings need not ask for the tables.
+  return listBucket(name, options, async () => {
+    const bucket = await bucketNamed(name, options);
+    await (bucket === name ? sayIfUnknown(name, options) : listBucket(bucket, options));
+  });
+}
+
+async function listBucket(bucket: string, options: ListOptions, onNothing = async () => {}): Promise<ExitCode> {
   const path = `/v1/buckets/${bucket}/keys`;
   const { consistency: r, timeout, limit, prefix, json, null: isBeforeZero } = options;
   let leftOut = 0;
@@ -42,7 +52,7 @@ export async function list(name: string, options: ListOptions): Promise<ExitCode
     },
     lineEnd: isBeforeZero ? "\0" : "\n",
     resumeOption: (next) => `--after ${shellWord(next)}`,
-    onNothing: () => sayIfUnknown(bucket, options),
+    onNothing,
   });
   if (leftOut > 0)
     say(`not shown: ${counted(leftOut, "key")} of Redis' databases 1 to 15, or not text; --json has all`);
