@@ -71,8 +71,15 @@ test("every job completes a pass on an overloaded node", () => {
   }
   awaitPasses(
     cluster,
-    JOB_NAMES.filter((name) => name !== "hand-over"),
+    JOB_NAMES.filter((name) => name !== "hand-over" && !name.startsWith("bucket-")),
   );
+
+  const generations = new Map([["locks", { step: cluster.topology.step }]]);
+  const closed = new Map([["locks", { placement: 0, isFenced: true }]]);
+  cluster.follow({ ...cluster.topology, drops: { generations, closed } });
+  awaitPasses(cluster, ["bucket-close"]);
+  cluster.follow({ ...cluster.topology, drops: { generations, closed: new Map() } });
+  awaitPasses(cluster, ["bucket-purge"]);
 
   for (const topology of topologiesOfChange(cluster.config, cluster.topology, { members: ["n2", "n3", "n4"] })) {
     cluster.follow({ ...topology, leaving: topology.phase === "stable" ? cluster.ids : [] });

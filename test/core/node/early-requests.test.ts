@@ -7,7 +7,7 @@ import { SimClock } from "../../../src/sim/clock.js";
 test("a request that waited begins with the rest of its time, and with a millisecond if all of it is over", () => {
   const clock = new SimClock();
   const node = clock.nodeClock();
-  const early = new EarlyRequests(node);
+  const early = new EarlyRequests(node, { step: 1 }, () => true);
   const begun: number[] = [];
   const add = () => early.add({ deadlineMs: 1000 }, ({ deadlineMs }) => begun.push(deadlineMs));
   add();
@@ -26,7 +26,7 @@ test("a request that waited begins with the rest of its time, and with a millise
 test("a batch without items, such as the delete of an empty range, does not wait for the node", () => {
   const clock = new SimClock();
   let isBegun = false;
-  new EarlyRequests(clock.nodeClock()).add({ reads: [], writes: [] }, () => {
+  new EarlyRequests(clock.nodeClock(), { step: 1 }, () => false).add({ reads: [], writes: [] }, () => {
     isBegun = true;
   });
   clock.runUntil(1);

@@ -89,7 +89,7 @@ test("a path that names no key is refused with the reason", async () => {
     ["/v1/buckets/a b/keys/a", 400, /not an HTTP request/],
     ["/v1/buckets/sch%C3%B6n/keys/a", 400, /bucket's name/],
     [`/v1/buckets/${"b".repeat(65)}/keys/a`, 400, /bucket's name/],
-    ["/v1/buckets/users", 404, /no such path/],
+    ["/v1/buckets/users", 405, /DELETE/],
     ["/v1/buckets/us%20ers/keys", 400, /a bucket's name/],
     ["/v1/buckets/users/locks/a", 404, /no such path/],
     ["/v1//buckets/users/keys/a", 404, /no such path/],
