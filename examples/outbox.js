@@ -3,12 +3,32 @@
  *
  * The state of an order and the events that tell of it are one value in an agreed bucket. So both are written, or none.
  * Each event is published at least once, also if the shop is killed between two steps. A receiver that keeps the ids of
- * the events with its own state applies each once. docs/agreement.md says why the steps have this order.
+ * the events with its own state applies each once. It needs these buckets:
  *
  *     buckets:
  *       orders: { type: register, writes: agreed }
  *       pending: { type: set }
  *       stock: { type: register, writes: agreed }
+ *
+ * The set `pending` lists the orders that may have unpublished events. A change of an order takes these steps:
+ *
+ * 1. It reads the order.
+ * 2. It adds the order's key to `pending`. This comes before the write, so no crash hides an event from the sweep.
+ * 3. It writes the new state and the event by compare-and-set. If the order has changed, it starts again at step 1.
+ * 4. It publishes the events, and only then removes them. A crash in between repeats an event, but never loses one.
+ * 5. It removes the key from `pending` with the context of step 2, so a later addition by another process survives.
+ *
+ * The sweep reads `pending`, writes each listed order back unchanged, and takes steps 4 and 5 with the context of its
+ * read. The unchanged write protects a change between steps 2 and 3, whose key the sweep is about to remove: that change
+ * fails its compare-and-set, and adds the key again. This works only because step 2 comes after the read.
+ *
+ * The example has these limits:
+ *
+ * - An event that the queue refuses holds up the later events of its order. If the queue will never accept it, let
+ *   `publish` store it elsewhere.
+ * - While the queue is down, events pile up in their orders.
+ * - The inbox, `applyOnce`, remembers the last 1,000 ids of each key.
+ * - Beyond a few hundred changes a second, spread the pending keys over several sets.
  */
 import { randomUUID } from "node:crypto";
 

@@ -18,7 +18,7 @@ const IMPORT = /from ['"]murmurdb/;
 /** Its samples need the optional peers, and buckets of their own: .ci/peers runs them. */
 export const OF_PEERS = join("docs", "documents.md");
 /** Its sample needs the interpreter, which is an optional peer too. */
-const OF_SCRIPTS = join("docs", "redis-scripts.md");
+const OF_SCRIPTS = join("docs", "redis.md");
 /** Their programs build on each other, in a cluster of their own: walkthroughs.long.ts runs them. */
 export const WALKTHROUGHS = [join("docs", "tutorial.md"), join("docs", "data-modelling.md")];
 const PAGES = [
