@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../../util/assert.js";
-import { type BucketConfig, type ClusterConfig, latticeNameOf, REDIS_BUCKET } from "../config/cluster.js";
+import { type BucketConfig, type ClusterConfig, latticeNameOf } from "../config/cluster.js";
 import { type AnyLattice, CLEARABLE_CELLS, latticeNamed } from "../crdt/registry.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { RedisPeers } from "../membership/redis-peers.js";
@@ -74,10 +74,9 @@ export function bucketsOf({ config, ring, isMade, peerSettings, redisPeers, isAl
   };
 }
 
-/** Whether a public name was dropped, and nothing has brought it back. Redis' clients could not create their buckets. */
-export function isVacant({ buckets, redis }: ClusterConfig, drops: Drops | undefined, name: string): boolean {
-  if (drops === undefined || !drops.generations.has(name) || buckets.has(name)) return false;
-  return name !== REDIS_BUCKET && redis?.rules.some(({ bucket }) => bucket === name) !== true;
+/** Whether a public name was dropped, and neither a command nor the cluster file has brought it back. */
+export function isVacant({ buckets }: ClusterConfig, drops: Drops | undefined, name: string): boolean {
+  return drops?.generations.has(name) === true && !buckets.has(name);
 }
 
 function settingsByStoredName(config: ClusterConfig, ring: Ring): SettingsOf {

@@ -101,7 +101,8 @@ export class Keyspace {
     const differing = bucket === this.sharedBucket ? this.edge.node.redisPeers.filesRefusal() : undefined;
     if (differing !== undefined) throw refusalWith("NOREPLICAS", differing);
     const unknown = this.edge.unknownBucket(bucket);
-    if (unknown !== undefined) throw refusalWith("NOREPLICAS", unknown.detail);
+    if (unknown !== undefined)
+      throw refusalWith(unknown.code === "bucket-dropped" ? "ERR" : "NOREPLICAS", unknown.detail);
     const { type, isAgreed } = this.edge.bucket(bucket);
     if (type === "redis" || type === "register") return isAgreed ? "agreed" : type;
     throw unsupported(`the bucket ${bucket} has the type ${type}; Redis' clients need redis or register`);

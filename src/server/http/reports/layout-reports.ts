@@ -122,7 +122,7 @@ export const DROPPED_BUCKET = report("DroppedBucket", {
   node: NODE,
   bucket: text("Its name."),
   dropped: flag("False: it was dropped already."),
-  declared: flag("Whether it goes on, empty, because cluster.yaml declares it or Redis' clients use it."),
+  declared: flag("Whether it goes on, empty, because cluster.yaml declares it."),
 });
 
 export type SwitchedFeed = TypeOf<typeof SWITCHED_FEED>;
