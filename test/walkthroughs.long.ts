@@ -5,6 +5,7 @@
  *     <!-- file: NAME -->       saves it
  *     <!-- program: NAME -->    saves it, and runs it with Node.js
  *     <!-- run -->              pastes it into a shell
+ *     <!-- fails -->            pastes this one command, which must fail
  *     <!-- output -->           expects it from the last command; "…" stands for any text
  *     <!-- soon -->             the same, but repeats the last command until it prints this
  *     <!-- up -->               runs `murmur up`; here the nodes are those of a test cluster, on free ports
@@ -17,12 +18,17 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { parse } from "yaml";
+import type { ClusterConfig } from "../src/core/config/cluster.js";
+import { computeLayout, type Layout, partitionOf } from "../src/core/ring/layout.js";
+import { layoutSpecOf } from "../src/core/ring/ring.js";
+import { loadClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import type { ClusterOptions, TestCluster } from "../src/testing/start-cluster.js";
+import { tokenOf } from "../src/util/hash.js";
 import { eventually } from "./eventually.js";
 import { pageText } from "./pages.js";
 import { COMMAND_MS_MAX, DETECTS_FAILURES_SLOWLY } from "./patience.js";
 import { startCluster } from "./patient-cluster.js";
-import { MAIN_FILE } from "./process-cluster.js";
+import { MAIN_FILE, ProcessCluster } from "./process-cluster.js";
 import { WALKTHROUGHS } from "./samples.js";
 
 const STEP = /^<!-- (\w+)(?:: (\S+))? -->\n```\w*\n(.*?)^```$/gms;
@@ -36,9 +42,13 @@ class Reader {
   private commands = "";
   private printed = "";
 
+  /** `runningFile` is the file of a cluster that the test has started in place of the step `up`. */
+  constructor(private readonly runningFile?: string) {}
+
   async follow(action: string, name: string, code: string): Promise<void> {
     if (action === "file") return this.save(name, code);
     if (action === "run") return this.run(code);
+    if (action === "fails") return this.run(`! ${code}`);
     if (action === "up") return this.up();
     if (action === "output") return assert.match(this.printed, patternOf(code));
     if (action === "soon") return this.repeatUntil(patternOf(code));
@@ -69,7 +79,7 @@ class Reader {
   private async run(commands: string): Promise<void> {
     const { NODE_TEST_CONTEXT: _context, FORCE_COLOR: _color, ...inherited } = process.env;
     // The command names itself by this variable in its hints, and npx sets it.
-    const env = { ...inherited, MURMUR_CONFIG: this.cluster?.file, npm_lifecycle_event: "npx" };
+    const env = { ...inherited, MURMUR_CONFIG: this.runningFile ?? this.cluster?.file, npm_lifecycle_event: "npx" };
     const script = commands.replaceAll("npx murmur", `node "${MAIN_FILE}"`);
     const options = { cwd: this.folder, env, timeout: COMMAND_MS_MAX };
     const { stdout } = await promisify(execFile)("sh", ["-ec", `exec 2>&1\n${script}`], options).catch((error) =>
@@ -103,3 +113,25 @@ for (const page of WALKTHROUGHS) {
     for (const [, action = "", name = "", code = ""] of steps) await reader.follow(action, name, code);
   });
 }
+
+test("the README's read at QUORUM succeeds with a node down, and that at ALL fails", async (context) => {
+  const all = [...pageText("README.md").matchAll(STEP)];
+  const { nodes, cluster: name, replication } = parse(all.find(([, action]) => action === "file")?.[3] ?? "");
+  // Only nodes that run as `murmur node` obey `murmur drain`.
+  const cluster = await ProcessCluster.create({ nodes: nodes.length });
+  context.after(() => cluster.close());
+  cluster.writeFile(cluster.file, { cluster: name, replication });
+  await cluster.startAll();
+  const reader = new Reader(cluster.file);
+  context.after(() => reader.leave());
+  const steps = all.filter(([, action = ""]) => ["run", "fails", "output"].includes(action));
+  assert.ok(steps.some(([, action]) => action === "fails"));
+  for (const [, action = "", name = "", code = ""] of steps) await reader.follow(action, name, code);
+});
+
+test("the node that the README stops is a replica of its key in the cluster of npm start too", () => {
+  const [, node = "", key = ""] = /murmur drain (\w+)\nnpx murmur get users (\w+)/.exec(pageText("README.md")) ?? [];
+  const config = loadClusterFile(fileURLToPath(new URL("../../cluster.yaml", import.meta.url))) as ClusterConfig;
+  const { owners, partitions } = computeLayout(undefined, layoutSpecOf(config)) as Layout;
+  assert.ok(owners[0]?.[partitionOf(partitions, tokenOf(Buffer.from(key)))]?.includes(node));
+});
