@@ -4,11 +4,16 @@
  * DynamoDB reports faults in this order: a wrong JSON type, a bad table name, all violated constraints together, and
  * the first bad attribute value. It ignores unknown members, and takes `null` for an absent one.
  */
+import type { TimeSlices } from "../queues/time-slices.js";
 import { DynamoError, excerpt, invalid, malformed } from "./errors.js";
 import { checkedItem, checkedValue, isObject } from "./values/check.js";
 import { type AttributeValue, type Item, setOwn } from "./values/value.js";
 
+type RunCheck = (check: (json: unknown) => unknown, json: unknown) => unknown;
+
 interface Findings {
+  /** Takes the place of the checks of `checkedBy`. */
+  readonly runCheck: RunCheck | undefined;
   readonly violations: string[];
   badValue?: DynamoError;
 }
@@ -33,12 +38,25 @@ const VIOLATIONS_MAX = 10;
 const SHOWN_MEMBERS_MAX = 5;
 
 /** Returns the request with its values normalized, or throws DynamoDB's error. */
-export function validate<T>(shape: Shape<T>, json: unknown): T {
-  const findings: Findings = { violations: [] };
+export function validate<T>(shape: Shape<T>, json: unknown, runCheck?: RunCheck): T {
+  const findings: Findings = { runCheck, violations: [] };
   const request = shape(json, "", findings);
   if (findings.violations.length > 0) throw refusalOf(findings.violations);
   if (findings.badValue !== undefined) throw findings.badValue;
   return request;
+}
+
+/**
+ * Validates a request that may have a million values, and lets the node serve others between its items. A first pass
+ * tests the constraints and collects the checks of the items, and a second one puts their results in place.
+ */
+export async function validateInSlices<T>(shape: Shape<T>, json: unknown, slices: TimeSlices): Promise<T> {
+  const checks: (() => unknown)[] = [];
+  validate(shape, json, (check, part) => checks.push(() => check(part)));
+  const results: unknown[] = [];
+  for (const check of checks) results.push(await slices.run(check));
+  let next = 0;
+  return validate(shape, json, () => results[next++]);
 }
 
 function refusalOf(violations: readonly string[]): DynamoError {
@@ -171,6 +189,7 @@ export function structure<M extends Members>(members: M): Shape<Structure<M>> {
 /** Makes a shape of a check that throws. Its `ValidationException` waits until the constraints have had their turn. */
 export function checkedBy<T>(check: (json: unknown) => T): Shape<T> {
   return (json, _path, findings) => {
+    if (findings.runCheck !== undefined) return findings.runCheck(check, json) as T;
     try {
       if (findings.badValue === undefined) return check(json);
     } catch (error) {

@@ -2,11 +2,12 @@
  * What a slow request was about, for `murmur slow`. Its input is read again, so that fast requests need not keep anything.
  */
 import type { NamedKey, RequestScope } from "../../core/node/request-scope.js";
-import { addressOfItem } from "./items/keys.js";
+import { addressOfItem, keyAttributesOf, pick } from "./items/keys.js";
 import type { Input } from "./operation.js";
 import type { TableCache } from "./tables/cache.js";
 import { nameIn } from "./tables/names.js";
 import { checkedItem, isObject } from "./values/check.js";
+import type { Item } from "./values/value.js";
 
 /** No valid request has more items. */
 const ITEMS_MAX = 100;
@@ -20,7 +21,10 @@ export function scopeOf(operation: string, input: Input, tables: TableCache): Re
   const keys = actionsIn(input).flatMap(({ TableName, Key, Item }): NamedKey[] => {
     const table = tableOf(TableName);
     try {
-      return table === undefined ? [] : [addressOfItem(table, checkedItem(Key ?? Item))];
+      if (table === undefined) return [];
+      // The other attributes may be what has made the request slow.
+      const names = keyAttributesOf(table).map(({ name }) => name);
+      return [addressOfItem(table, checkedItem(pick((Key ?? Item) as Item, names)))];
     } catch {
       // The request was refused for this key.
       return [];

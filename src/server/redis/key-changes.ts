@@ -18,6 +18,7 @@ import type { Edge } from "../http/server/edge.js";
 import type { Claim } from "../http/server/read-budget.js";
 import { retryConflicts } from "../queues/conflict-retries.js";
 import { KeyTurns } from "../queues/key-turns.js";
+import { TimeSlices } from "../queues/time-slices.js";
 import type { Step } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
@@ -27,7 +28,6 @@ import { conflictErrors, FailureRefusal, type NodeRequests } from "./node-reques
 import { asRefusal, Refusal, type Reply, sizeOf } from "./reply.js";
 import { keepPart } from "./reply-room.js";
 import type { Statistics } from "./statistics.js";
-import { TimeSlices } from "./time-slices.js";
 
 /** The steps of a command or a transaction on one key. */
 export interface Job {

@@ -13,11 +13,13 @@ import {
   structure,
   text,
   validate,
+  validateInSlices,
 } from "../../../src/server/dynamodb/shapes.js";
 import { checkedItem, checkedValue } from "../../../src/server/dynamodb/values/check.js";
 import { areEqual, compareValues } from "../../../src/server/dynamodb/values/compare.js";
 import { calculate, compareNumbers, normalNumber } from "../../../src/server/dynamodb/values/number.js";
 import { itemBytes, valueBytes } from "../../../src/server/dynamodb/values/size.js";
+import { TimeSlices } from "../../../src/server/queues/time-slices.js";
 import "../../seed.js";
 
 const NINES = "9".repeat(38);
@@ -40,6 +42,16 @@ test("a number has one spelling, and keeps its 38 digits", () => {
   for (const huge of ["1e126", `1e${"9".repeat(400)}`]) assert.throws(() => normalNumber(huge), /overflow/);
   assert.throws(() => normalNumber("-1e-131"), /underflow/);
   assert.throws(() => normalNumber(`${NINES}9`), /38 significant digits/);
+});
+
+test("each item of a large request is checked in a slice, and one with too many elements only in part", async (context) => {
+  const slices = new TimeSlices();
+  const run = context.mock.method(slices, "run");
+  const items = [{ n: { N: "01" } }, { n: { N: "2.0" } }];
+  assert.deepEqual(await validateInSlices(list(attributes), items, slices), validate(list(attributes), items));
+  assert.equal(run.mock.callCount(), 2);
+  const many = (element: object) => ({ L: Array(300_000).fill(element) });
+  assert.throws(() => checkedItem({ nested: many(many({ N: "never read" })) }), /Item size/);
 });
 
 test("sums and order agree with big integers, and nothing is rounded", () => {

@@ -44,7 +44,8 @@ export class Action implements Target, Change {
   readonly bytes: number;
   private readonly returnsFailedItem: boolean;
   private readonly valueBytesMax: number;
-  private readonly put: Put | undefined;
+  /** The operation of a put, which does not depend on the stored item. */
+  readonly put: Put | undefined;
 
   /** `needsOld` says that the answer depends on the item that is replaced. */
   constructor(

@@ -8,14 +8,14 @@ import { GET_MEMBERS } from "../expressions/parameters.js";
 import { type Projection, project } from "../expressions/projection.js";
 import { expressionsOf } from "../expressions/request.js";
 import type { Call, Input, Output } from "../operation.js";
-import { attributes, flag, list, map, required, structure, type TypeOf, validate } from "../shapes.js";
+import { attributes, flag, list, map, required, structure, type TypeOf, validateInSlices } from "../shapes.js";
 import { tableName } from "../tables/names.js";
 import type { Table } from "../tables/table.js";
 import { isObject } from "../values/check.js";
 import type { Item } from "../values/value.js";
 import { Action, collectionMetricsOf } from "./actions.js";
 import { capacityFor, sizeOf } from "./capacity.js";
-import { type Cells, itemIn } from "./cells.js";
+import { type Cells, jsonIn } from "./cells.js";
 import type { Changes, Edit } from "./changes.js";
 import { NodeFailure } from "./failures.js";
 import { type Address, addressOfKey, hasDuplicates } from "./keys.js";
@@ -46,13 +46,14 @@ interface TableReads {
   readonly table: Table;
   readonly request: TypeOf<typeof TABLE_READS>;
   readonly projection: Projection | undefined;
-  readonly found: Item[];
+  /** The JSON of each item. */
+  readonly found: string[];
   readonly unprocessed: Item[];
 }
 
 export async function batchGetItem(cells: Cells, input: Input, call: Call): Promise<Output> {
   checkCounts(input, "BatchGetItem", READS_MAX, countOfReads);
-  const batch = validate(BATCH_GET, input);
+  const batch = await validateInSlices(BATCH_GET, input, cells.slices);
   const parts: TableReads[] = [];
   for (const [name, request] of Object.entries(batch.RequestItems)) {
     const { projection } = expressionsOf(request, GET_MEMBERS);
@@ -69,22 +70,30 @@ export async function batchGetItem(cells: Cells, input: Input, call: Call): Prom
   for (const [at, read] of reads.entries()) {
     const { table, projection, found, unprocessed } = read.part;
     const outcome = outcomes[at] as ReadOutcome;
-    const item = outcome.ok ? itemIn(outcome.view) : undefined;
-    if (item !== undefined) found.push(projection ? project(projection, item) : item);
-    if (outcome.ok) capacity?.addRead(table, sizeOf(item), isConsistent(read));
-    else unprocessed.push(read.given);
+    if (!outcome.ok) {
+      unprocessed.push(read.given);
+      continue;
+    }
+    await cells.slices.run(() => {
+      const json = jsonIn(outcome.view);
+      const item = json && (projection || capacity) ? (JSON.parse(json) as Item) : undefined;
+      if (json !== undefined) found.push(item && projection ? JSON.stringify(project(projection, item)) : json);
+      capacity?.addRead(table, sizeOf(item), isConsistent(read));
+    });
   }
   const left = parts.filter(({ unprocessed }) => unprocessed.length > 0);
-  return {
-    Responses: Object.fromEntries(parts.map(({ name, found }) => [name, found])),
+  const responses = parts.map(({ name, found }) => `${JSON.stringify(name)}:[${found.join(",")}]`);
+  const rest = JSON.stringify({
     UnprocessedKeys: Object.fromEntries(left.map((part) => [part.name, { ...part.request, Keys: part.unprocessed }])),
     ConsumedCapacity: capacity?.reports(),
-  };
+  });
+  return `{"Responses":{${responses.join(",")}},${rest.slice(1)}`;
 }
 
 export async function batchWriteItem(changes: Changes, input: Input, call: Call): Promise<Output> {
   checkCounts(input, "BatchWriteItem", WRITES_MAX, countOfWrites);
-  const batch = validate(BATCH_WRITE, input);
+  const { slices } = changes.cells;
+  const batch = await validateInSlices(BATCH_WRITE, input, slices);
   const capacity = capacityFor(batch);
   const writes: { name: string; request: TypeOf<typeof WRITE>; action: Action }[] = [];
   for (const [name, requests] of Object.entries(batch.RequestItems)) {
@@ -93,7 +102,8 @@ export async function batchWriteItem(changes: Changes, input: Input, call: Call)
       const [only, other] = Object.values(request);
       if (only === undefined || other !== undefined)
         throw invalid("A WriteRequest must contain exactly one of PutRequest and DeleteRequest");
-      const action = new Action(call, table, request.PutRequest ? "Put" : "Delete", only, {}, capacity !== undefined);
+      const kind = request.PutRequest ? "Put" : "Delete";
+      const action = await slices.run(() => new Action(call, table, kind, only, {}, capacity !== undefined));
       writes.push({ name, request, action });
     }
   }
@@ -107,7 +117,7 @@ export async function batchWriteItem(changes: Changes, input: Input, call: Call)
   for (const [at, { name, request, action }] of writes.entries()) {
     const result = results[at] as PromiseSettledResult<readonly Edit[]>;
     if (result.status === "fulfilled")
-      capacity?.addWrite(action.table, result.value[0]?.before, result.value[0]?.after);
+      await slices.run(() => capacity?.addWrite(action.table, result.value[0]?.before, result.value[0]?.after));
     else if (++failures === writes.length || !(result.reason instanceof DynamoError)) throw result.reason;
     else unprocessed.set(name, [...(unprocessed.get(name) ?? []), request]);
   }

@@ -18,6 +18,7 @@ import type { View } from "../../../core/crdt/lattice.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { resultOf } from "../../http/routes/read-key.js";
 import type { Edge } from "../../http/server/edge.js";
+import { TimeSlices } from "../../queues/time-slices.js";
 import { DynamoError } from "../errors.js";
 import type { Item } from "../values/value.js";
 import { NodeFailure, throttled } from "./failures.js";
@@ -53,6 +54,9 @@ function lacksMajority(outcome: Outcome): boolean {
 }
 
 export class Cells {
+  /** Batches and transactions work on each of their items through this. */
+  readonly slices: TimeSlices = new TimeSlices();
+
   constructor(readonly edge: Edge) {}
 
   deadlineMs(keys: number, bytes = 0): number {

@@ -39,5 +39,6 @@ export function wasRepeated(edits: readonly Edit[]): boolean {
 
 /** Some clients send the members of a map in another order each time. */
 function inOrder(_name: string, json: unknown): unknown {
-  return isObject(json) ? Object.fromEntries(Object.entries(json).sort(([a], [b]) => (a < b ? -1 : 1))) : json;
+  if (!isObject(json) || Object.keys(json).length < 2) return json;
+  return Object.fromEntries(Object.entries(json).sort(([a], [b]) => (a < b ? -1 : 1)));
 }

@@ -2,12 +2,13 @@
  * TransactGetItems and TransactWriteItems.
  */
 import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
+import type { TimeSlices } from "../../queues/time-slices.js";
 import { DynamoError, invalid } from "../errors.js";
 import { CONDITION_MEMBERS, PROJECTION_MEMBERS, UPDATE_MEMBERS } from "../expressions/parameters.js";
 import { project } from "../expressions/projection.js";
 import { type Expressions, expressionsOf } from "../expressions/request.js";
 import type { Call, Input, Output } from "../operation.js";
-import { attributes, list, required, structure, type TypeOf, text, validate } from "../shapes.js";
+import { attributes, list, required, structure, type TypeOf, text, validateInSlices } from "../shapes.js";
 import type { Table } from "../tables/table.js";
 import { Action, type ActionKind, type ActionRequest, CONDITION_FAILED, collectionMetricsOf } from "./actions.js";
 import { capacityFor, sizeOf, wantsCapacity } from "./capacity.js";
@@ -60,7 +61,7 @@ interface ParsedWrite {
 }
 
 export async function transactGetItems(cells: Cells, input: Input, call: Call): Promise<Output> {
-  const request = validate(TRANSACT_GET, input);
+  const request = await validateInSlices(TRANSACT_GET, input, cells.slices);
   const gets = request.TransactItems.map(({ Get }) => Get);
   const projections = gets.map((get) => expressionsOf(get, PROJECTION_MEMBERS).projection);
   const tables: Table[] = [];
@@ -82,8 +83,11 @@ export async function transactGetItems(cells: Cells, input: Input, call: Call): 
 }
 
 export async function transactWriteItems(changes: Changes, input: Input, call: Call): Promise<Output> {
-  const request = validate(TRANSACT_WRITE, input);
-  const actions = await actionsOf(request.TransactItems.map(parsed), wantsCapacity(request), call);
+  const { slices } = changes.cells;
+  const request = await validateInSlices(TRANSACT_WRITE, input, slices);
+  const writes: ParsedWrite[] = [];
+  for (const write of request.TransactItems) writes.push(await slices.run(() => parsed(write)));
+  const actions = await actionsOf(writes, wantsCapacity(request), call, slices);
   const token = request.ClientRequestToken;
   const change: Change = {
     targets: actions,
@@ -114,17 +118,26 @@ function parsed(write: TypeOf<typeof WRITE>): ParsedWrite {
   return { kind: kind as ActionKind, request, expressions };
 }
 
-async function actionsOf(writes: readonly ParsedWrite[], needsOld: boolean, call: Call): Promise<Action[]> {
+async function actionsOf(
+  writes: readonly ParsedWrite[],
+  needsOld: boolean,
+  call: Call,
+  slices: TimeSlices,
+): Promise<Action[]> {
   const tables: Table[] = [];
   for (const { kind, request } of writes)
     tables.push(await call.table(request.TableName, kind === "ConditionCheck" ? "read" : "write"));
-  const actions = allOrCancel(
-    writes,
-    SchemaMismatch,
-    ({ kind, request, expressions }, at) => new Action(call, tables[at] as Table, kind, request, expressions, needsOld),
+  const prepared = await Promise.allSettled(
+    writes.map(({ kind, request, expressions }, at) =>
+      slices.run(() => new Action(call, tables[at] as Table, kind, request, expressions, needsOld)),
+    ),
   );
+  const actions = allOrCancel(prepared, SchemaMismatch, (result) => {
+    if (result.status === "rejected") throw result.reason;
+    return result.value;
+  });
   if (hasDuplicates(actions.map(({ address }) => address))) throw invalid(DUPLICATES);
-  checkSize(actions.reduce((sum, { given }) => sum + sizeOf(given), 0));
+  checkSize(actions.reduce((sum, { put }) => sum + (put?.value.length ?? 0), 0));
   return actions;
 }
 

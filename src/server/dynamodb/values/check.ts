@@ -16,12 +16,19 @@ export function isObject(json: unknown): json is Record<string, unknown> {
   return typeof json === "object" && json !== null && !Array.isArray(json);
 }
 
-export function checkedItem(json: unknown, level: number = 1): Item {
+/** How many more elements an item can have at most. Checking all those of a far too large one would take seconds. */
+class Room {
+  elements: number = ITEM_BYTES_MAX;
+}
+
+export function checkedItem(json: unknown, level: number = 1, room: Room = new Room()): Item {
   if (!isObject(json)) throw malformed("A map of attributes must be an object");
   const item: Record<string, AttributeValue> = {};
-  for (const name of Object.keys(json)) {
+  const names = Object.keys(json);
+  take(room, names.length);
+  for (const name of names) {
     checkName(name);
-    setOwn(item, name, checkedValue(json[name], level));
+    setOwn(item, name, checkedValue(json[name], level, room));
   }
   return item;
 }
@@ -33,7 +40,7 @@ export function checkName(name: string): void {
   }
 }
 
-export function checkedValue(json: unknown, level: number = 1): AttributeValue {
+export function checkedValue(json: unknown, level: number = 1, room: Room = new Room()): AttributeValue {
   if (level > LEVELS_MAX) throw tooDeep();
   const type = onlyTypeOf(json ?? {});
   const content = (json as Record<string, unknown>)[type];
@@ -50,15 +57,15 @@ export function checkedValue(json: unknown, level: number = 1): AttributeValue {
       if (!booleanOf(content)) throw invalidParameter("Null attribute value types must have the value of true");
       return { NULL: true };
     case "SS":
-      return { SS: setOf(content, stringOf, "An string set  may not be empty") };
+      return { SS: setOf(listOf(content, room), stringOf, "An string set  may not be empty") };
     case "NS":
-      return { NS: setOf(content, numberOf, "An number set  may not be empty") };
+      return { NS: setOf(listOf(content, room), numberOf, "An number set  may not be empty") };
     case "BS":
-      return { BS: setOf(content, binaryOf, "Binary sets should not be empty") };
+      return { BS: setOf(listOf(content, room), binaryOf, "Binary sets should not be empty") };
     case "L":
-      return { L: listOf(content).map((each) => checkedValue(each, level + 1)) };
+      return { L: listOf(content, room).map((each) => checkedValue(each, level + 1, room)) };
     case "M":
-      return { M: checkedItem(content, level + 1) };
+      return { M: checkedItem(content, level + 1, room) };
   }
 }
 
@@ -107,18 +114,22 @@ function booleanOf(json: unknown): boolean {
   return json;
 }
 
-function listOf(json: unknown): unknown[] {
+function take(room: Room, elements: number): void {
+  room.elements -= elements;
+  if (room.elements < 0) throw invalid("Item size has exceeded the maximum allowed size");
+}
+
+function listOf(json: unknown, room: Room): unknown[] {
   if (!Array.isArray(json)) throw malformed("The values of L, SS, NS and BS must be lists");
-  // No item has room for so many elements, and checking them all would take seconds.
-  if (json.length > ITEM_BYTES_MAX) throw invalid("Item size has exceeded the maximum allowed size");
+  take(room, json.length);
   return json;
 }
 
-function setOf(json: unknown, memberOf: (json: unknown) => string, ifEmpty: string): string[] {
-  const members = listOf(json).map(memberOf);
+function setOf(given: readonly unknown[], memberOf: (json: unknown) => string, ifEmpty: string): string[] {
+  const members = given.map(memberOf);
   if (members.length === 0) throw invalidParameter(ifEmpty);
   if (new Set(members).size < members.length) {
-    throw invalidParameter(`Input collection [${excerpt(listOf(json).join(", "))}] contains duplicates.`);
+    throw invalidParameter(`Input collection [${excerpt(given.join(", "))}] contains duplicates.`);
   }
   return members;
 }

@@ -1,10 +1,10 @@
 /**
- * Time slices for the commands on large collections. A pipeline or a transaction may have hundreds of them, on one key or
- * on many. Each is quick, but all in one turn of the event loop would keep the node from its other clients and its peers.
+ * Time slices for the parts of large requests, such as the commands of a pipeline on large collections, or the items of a
+ * batch. Each is quick, but all in one turn of the event loop would keep the node from its other clients and its peers.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-/** No further command on a large collection begins in a turn that has spent so long on them. */
+/** No further part begins in a turn that has spent so long on them. */
 const SLICE_MS = 10;
 
 export class TimeSlices {
