@@ -1,5 +1,5 @@
 /**
- * What a request costs through `MurmurClient`, over HTTP and in frames (docs/other-languages.md).
+ * What a request costs through `MurmurClient`, over HTTP and in frames (docs/internals/frames.md).
  *
  * Two clients of one cluster take turns. One of them never asks for frames. Each round of frames is divided by the round
  * over HTTP beside it.
