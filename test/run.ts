@@ -1,6 +1,6 @@
 /**
  * `npm test` runs every *.test.ts, or with --long every *.long.ts. The first long file that fails ends the run, unless
- * --keep-going is given.
+ * --keep-going is given. Their nodes and commands start from bundles, unless --unbundled is given.
  *
  * The list is made from the sources, so that compiled files of deleted tests do not run. A test that hangs is ended
  * after a time limit and named, and all processes that it started end with it.
@@ -8,6 +8,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import {
+  chmodSync,
   closeSync,
   existsSync,
   mkdtempSync,
@@ -112,12 +113,22 @@ const scratch = mkdtempSync(join(tmpdir(), "murmur-tests-"));
 process.once("exit", () => rmSync(scratch, { recursive: true, force: true }));
 let isInterrupted = false;
 process.env.MURMUR_TEST_NODE_FLAGS ??= V8_FLAGS.join(" ");
+if (isLong && !process.argv.includes("--unbundled")) await useBundles();
 const ending = new AbortController();
 process.exitCode = isLong ? await runLong() : await runShort();
 ending.abort();
 
 function compiled(source: string): string {
   return join(root, "dist", "test", source.replace(/\.ts$/, ".js"));
+}
+
+async function useBundles(): Promise<void> {
+  const { writeBundles } = await import("./bundles/bundles.js");
+  const flag = await writeBundles(join(scratch, "bundles"));
+  // Some tests run a node as another user.
+  chmodSync(scratch, 0o755);
+  for (const name of ["NODE_OPTIONS", "MURMUR_TEST_NODE_FLAGS"])
+    process.env[name] = `${process.env[name] ?? ""} ${flag}`;
 }
 
 /** One process runs whole folders: see run-files.ts. */

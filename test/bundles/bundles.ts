@@ -1,0 +1,44 @@
+/**
+ * The long tests start thousands of nodes and commands, and loading some 900 modules is most of what each start costs.
+ * So they run the same code from one bundle with V8's code cache, which takes a quarter of that time.
+ *
+ * `npm test`, the tests of the packed package, and long tests with --unbundled load the modules as users do.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { build, type PluginBuild } from "esbuild";
+import { PROGRAMS } from "./programs.js";
+
+const PRELOAD = fileURLToPath(new URL("preload.js", import.meta.url));
+
+/** Writes the bundles into the folder. Returns the flag with which Node.js runs them in place of their programs. */
+export async function writeBundles(folder: string): Promise<string> {
+  await build({
+    entryPoints: { ...PROGRAMS, preload: PRELOAD },
+    outdir: folder,
+    outExtension: { ".js": ".cjs" },
+    bundle: true,
+    platform: "node",
+    // Node.js 20 has a code cache only for scripts.
+    format: "cjs",
+    supported: { "dynamic-import": false },
+    banner: { js: '"use strict";' },
+    plugins: [{ name: "as-script", setup }],
+  });
+  return `--require=${join(folder, "preload.cjs")}`;
+}
+
+function setup(bundler: PluginBuild): void {
+  bundler.onLoad({ filter: /dist.(src|test).*\.js$/ }, ({ path }) => ({ contents: asScript(path) }));
+}
+
+/** Replaces what only a module can do, and what the bundler cannot follow. */
+function asScript(file: string): string {
+  let code = readFileSync(file, "utf8");
+  if (file === PROGRAMS["test-node"]) code = code.replace("const require = createRequire(import.meta.url);", "");
+  if (file === PROGRAMS.command) code = code.replace(/^#![^\n]*(.*\nimport [^\n]*)(.*)$/s, "$1\n(async () => {$2})();");
+  return code
+    .replaceAll('createRequire(import.meta.url)("axios")', 'require("axios")')
+    .replaceAll("import.meta.url", JSON.stringify(pathToFileURL(file)));
+}

@@ -1,0 +1,33 @@
+/** Node.js loads this before a program, from the folder of the bundles. If the program has one, that runs instead. */
+import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import Module from "node:module";
+import { join } from "node:path";
+import { PROGRAMS } from "./programs.js";
+
+const [, program, firstWord = ""] = process.argv;
+for (const [name, file] of Object.entries(PROGRAMS)) {
+  if (file === program && require("node:worker_threads").isMainThread) Module.runMain = () => runBundle(name, file);
+}
+
+function runBundle(name: string, file: string): void {
+  const { cachedDataVersionTag }: typeof import("node:v8") = require("node:v8");
+  const { Script }: typeof import("node:vm") = require("node:vm");
+  // A code cache holds only for the flags with which it was made, so a node must have set its own.
+  if (name === "test-node" || firstWord === "node") require("../../src/server/system/v8-flags.js");
+  const filename = join(__dirname, `${name}.cjs`);
+  const cache = `${filename}.${cachedDataVersionTag()}.${/^[a-z]{0,20}/.exec(firstWord)}`;
+  const cachedData = existsSync(cache) ? readFileSync(cache) : undefined;
+  const script = new Script(`(require, __dirname) => {${readFileSync(filename, "utf8")}}`, { filename, cachedData });
+  // At the exit, the cache has all functions that have run.
+  if (cachedData === undefined) process.once("exit", (code) => code === 0 && save(cache, script.createCachedData()));
+  script.runInThisContext()(Module.createRequire(file), __dirname);
+}
+
+function save(file: string, bytes: Buffer): void {
+  try {
+    writeFileSync(`${file}.${process.pid}`, bytes);
+    renameSync(`${file}.${process.pid}`, file);
+  } catch {
+    // Some tests limit what a process may write. A later process then saves the cache.
+  }
+}
