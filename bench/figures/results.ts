@@ -12,6 +12,7 @@ export const PUBLISHED = {
   agreed: "--rows cas-new,put-sustained",
   transactions: "--rows create-10,shared-2/16,shared-10/16",
   redis: "",
+  dynamodb: "",
   soak: "--minutes 9 --rate 450",
 } as const;
 

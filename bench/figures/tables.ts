@@ -37,7 +37,7 @@ const FOOTPRINT = {
 
 /** By page: the texts that stand between `<!-- NAME -->` and `<!-- end -->`, by name. */
 export function blocksOf(results: Results): Record<string, Record<string, string>> {
-  const { tail, peers, size, agreed, transactions, redis, soak } = results;
+  const { tail, peers, size, agreed, transactions, redis, dynamodb, soak } = results;
   return {
     "README.md": { tail: headlineTail(tail), size: headlineSize(size) },
     "docs/speed.md": {
@@ -50,7 +50,8 @@ export function blocksOf(results: Results): Record<string, Record<string, string
         comparison("etcd", [...ratesOf(agreed, "etcd"), ...ratesOf(transactions, "etcd")]) +
         methodOf(agreed, transactions),
       redis: comparison("Redis", redisRates(redis)) + methodOf(redis),
-      soak: soakTable(soak) + methodOf(soak),
+      dynamodb: ownTable(dynamodb) + methodOf(dynamodb),
+      soak: ownTable(soak) + methodOf(soak),
     },
   };
 }
@@ -136,7 +137,8 @@ function stallTable(peers: Saved): string {
   return tableOf(["", ...PERCENTILES], rows);
 }
 
-function soakTable({ columns, rows }: Saved): string {
+/** The first table of a bench as it is, with the medians alone. */
+function ownTable({ columns, rows }: Saved): string {
   const heads = columns.map(({ name }) => name);
   const cells = rows.map((row) => heads.map((name) => row[name]));
   return tableOf(heads, cells);
