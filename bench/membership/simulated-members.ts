@@ -71,6 +71,7 @@ export class Flock {
         { step: 1 },
         {
           refusal: () => undefined,
+          onEnded() {},
           onRequest: (from, request, reply) => answer(made, from, request, reply),
           onAnswered: (from) => made.reach.onAnswered(from),
           onUnanswered: (to) => made.reach.onUnanswered(to),

@@ -61,6 +61,7 @@ function fetchState(parts: JoiningParts, onDone: () => void): void {
   const turn = new Turn(world);
   const host = {
     refusal: () => undefined,
+    onEnded() {},
     onRequest() {},
     onAnswered() {},
     onUnanswered() {},

@@ -50,6 +50,7 @@ function join({ answers, isStillDialling, cancelledFromRequest = Number.POSITIVE
     if (isStillDialling) network.lacking.set(member, ["log"]);
     new Rpc(member, new Turn(worldOf(member)), STATE.topology, {
       refusal: () => undefined,
+      onEnded() {},
       waitForDisk: () => false,
       onLaterStep() {},
       onRequest(_from, _request, reply) {

@@ -53,7 +53,7 @@ export interface RpcHost {
   /** A peer has not replied before the deadline. */
   onUnanswered(to: NodeId): void;
   /** A call has ended, to a peer or to this node itself. */
-  onEnded?(call: SentCall, isAnswered: boolean): void;
+  onEnded(call: SentCall, isAnswered: boolean): void;
   /** A frame has shown that the topology is further than this node knows. Requests wait until it has learnt that. */
   onLaterStep(from: NodeId, step: number): void;
 }
@@ -352,7 +352,7 @@ export class Rpc {
     if (call === undefined) return;
     this.calls.delete(id);
     call.cancel();
-    this.host.onEnded?.(call, reply !== undefined);
+    this.host.onEnded(call, reply !== undefined);
     call.onReply(reply);
   }
 }
