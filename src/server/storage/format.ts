@@ -7,7 +7,7 @@
  *     4   the tables of one of these, with records that earlier releases must not use: see core/replica/required-abilities.ts
  *     5   the same, with records that the first release of format 4 must not use either
  *     6   the same, with records that 0.3.0 must not use
- *     7   the same, after the drop of a bucket
+ *     7   the same, after the drop of a bucket or an override of its settings
  *
  * A store keeps its tables until `murmur upgrade-store` copies it (upgrade.ts). Backups have the table of format 1: they are
  * written once and in order, so they gain nothing from the second table, and earlier releases can restore them.

@@ -1,7 +1,7 @@
 /** Overridden settings of buckets, while nodes are down or of an earlier release. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
+import { formatFor, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { founded, propose, settle } from "./logged-cluster.js";
 
@@ -17,6 +17,7 @@ test("an override waits for the upgrade of all members, and then keeps earlier r
   assert.equal(propose(cluster, "n1", OVERRIDE).kind, "done");
   cluster.run(1000);
   assert.deepEqual(requiredAbilitiesIn(cluster.storage("n2")), ["bucket-overrides"]);
+  assert.ok(formatFor("bucket-overrides") > formatFor("id-pages"), "the first builds of format 6 know no overrides");
 });
 
 test("a node that was down obeys an override when it is back", () => {

@@ -58,6 +58,12 @@ export const DIRECTED_INDEX_MUTANTS: readonly DirectedMutant[] = [
     killedBy: ["core/cluster-log/overrides.test", "waits for the upgrade of all members"],
   },
   {
+    name: "override-in-earlier-format",
+    defect: "a release that knows no overrides opens a store that has some",
+    edits: [{ file: "core/replica/required-abilities.js", find: 'ability === "bucket-overrides"', replace: "false" }],
+    killedBy: ["core/cluster-log/overrides.test", "waits for the upgrade of all members"],
+  },
+  {
     name: "query-goes-on-past-the-shortest",
     defect: "a page of a query ends where the longest answer ends",
     edits: [{ file: SCAN, find: ".sort(compare);", replace: ".sort(compare).reverse();" }],
