@@ -8,6 +8,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterConfig } from "../../core/config/cluster.js";
+import { publicNameOf } from "../../core/ring/generations.js";
 import { type Backup, BackupError, backupsIn, type HoldRecord, NewBackup } from "../../server/storage/backup-folder.js";
 import { backupFormatOf, missingRowsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
 import type { CopyCounts } from "../../server/storage/backup-rows.js";
@@ -199,7 +200,7 @@ export function sayDamage(node: string, { damaged, firstDamaged, gaps }: CopyCou
   for (const { bucket, key } of firstDamaged) {
     const bytes = Buffer.from(key, "base64");
     const name = isUtf8(bytes) ? inOneLine(bytes.toString()) : `base64:${key}`;
-    sayFailure(`${node}: a damaged record was left out: bucket ${inOneLine(bucket)}, key ${name}`);
+    sayFailure(`${node}: a damaged record was left out: bucket ${inOneLine(publicNameOf(bucket))}, key ${name}`);
   }
   const unnamed = damaged - firstDamaged.length;
   if (unnamed > 0) sayFailure(`${node}: ${counted(unnamed, "more damaged record")} left out`);

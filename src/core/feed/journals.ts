@@ -20,6 +20,7 @@ import type { Readiness } from "../replica/readiness.js";
 import type { Replica } from "../replica/replica.js";
 import type { RequiredAbilities } from "../replica/required-abilities.js";
 import { holdsRows, keyOfRow, sortOfRow } from "../replica/rows.js";
+import { publicNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
 import { Journal, type JournalEnd } from "./journal.js";
 import { isOnlyTransactionStep } from "./transaction-steps.js";
@@ -121,7 +122,7 @@ export class Journals implements Deriver {
     if (journal.isBegun) return journal;
     if (!this.isBlank) {
       horizon.raise();
-      if (!this.isReadyAnywhere) log.warn(ROWS_BEFORE_FEED, { bucket });
+      if (!this.isReadyAnywhere) log.warn(ROWS_BEFORE_FEED, { bucket: publicNameOf(bucket) });
     }
     journal.isBeginning = true;
     // If this commit fails, the next process begins the journal again.

@@ -264,7 +264,8 @@ export class IndexWalk implements Job {
     if (this.order !== undefined) this.order.wrong += wrong;
     if (position !== undefined) return;
     const { indexed, unindexed } = counted;
-    if (!this.isBuilt) log.info(`the index ${name} of bucket ${bucket} is built on this node`, { indexed, unindexed });
+    if (!this.isBuilt)
+      log.info(`the index ${name} of bucket ${publicNameOf(bucket)} is built on this node`, { indexed, unindexed });
     this.endOrder();
   }
 
@@ -292,7 +293,7 @@ export class IndexWalk implements Job {
     const { bucket, name } = this.index;
     const work = this.isBuilt ? "check" : "building";
     if (!this.hasWarned)
-      this.parts.log.warn(`the ${work} of the index ${name} of bucket ${bucket} waits until ${until}`);
+      this.parts.log.warn(`the ${work} of the index ${name} of bucket ${publicNameOf(bucket)} waits until ${until}`);
     this.hasWarned = true;
     this.endOrder();
     this.mustSave = true;

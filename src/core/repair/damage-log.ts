@@ -6,6 +6,7 @@
 import { asBuffer, bytesToMapKey } from "../../util/bytes.js";
 import type { Cancel, Clock, Log, Storage } from "../ports.js";
 import { bucketOfRow, keyOfRow, partitionOfRow } from "../replica/rows.js";
+import { publicNameOf } from "../ring/generations.js";
 
 const INTERVAL_MS = 60_000;
 
@@ -27,7 +28,7 @@ export class DamageLog {
 
   add(row: Uint8Array): void {
     const { log, ring, storage } = this.parts;
-    const bucket = bucketOfRow(row);
+    const bucket = publicNameOf(bucketOfRow(row));
     this.found.set(bytesToMapKey(row), bucket);
     if (this.cancelSum !== undefined) return;
     const place = { bucket, key: asBuffer(keyOfRow(row)).toString(), partition: partitionOfRow(row, ring.partitions) };

@@ -2,10 +2,12 @@
  * Warns of collections that have reached half of their largest size. Changes that make a collection larger are refused
  * at the limit, and to move it into a row takes a change of the program, so its users need to know early.
  */
+
 import { textOf } from "../../util/bytes.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import { USE_A_ROW } from "../crdt/lattice.js";
 import type { World } from "../ports.js";
+import { publicNameOf } from "../ring/generations.js";
 
 /** The share of the limit at which a key is warned of. */
 export const WARNED_SHARE = 0.5;
@@ -32,11 +34,12 @@ export class LargeKeyWarnings {
   constructor(private readonly world: Pick<World, "meter" | "log"> & { readonly clock: { nowMs(): number } }) {}
 
   /** Called with the size of a collection that is changed. */
-  check({ bucket, key, bytes, limitName, bytesMax }: LargeKey): void {
+  check({ bucket: stored, key, bytes, limitName, bytesMax }: LargeKey): void {
     if (bytes < WARNED_SHARE * bytesMax) return;
     const { meter, log, clock } = this.world;
     meter.count("murmur_large_keys_warned_total");
     if (this.lines.count(clock.nowMs()) === 0) return;
+    const bucket = publicNameOf(stored);
     const sentence = `a key of bucket ${bucket} has ${bytes} bytes, and cannot grow beyond ${bytesMax} (${limitName})`;
     log.warn(`${sentence}: ${USE_A_ROW}`, { bucket, key: keyInLog(key), bytes });
   }

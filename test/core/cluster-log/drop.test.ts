@@ -129,6 +129,21 @@ test("no old row returns by a hint, a late node or a restored disk, and no new r
   }
 });
 
+test("the log calls a bucket by its name, whatever its generation", () => {
+  const scene = new Scene();
+  scene.drop();
+  scene.create();
+  scene.fill(1);
+  scene.order({ kind: "alter", changes: [{ kind: "create-index", bucket: TRIAL, name: "byCity", fields: ["city"] }] });
+  scene.run(2000);
+  scene.disk("n1").flip(scene.stored("n1")[0] as Uint8Array, 3);
+  scene.keys();
+  const log = scene.logLines.join("\n");
+  assert.match(log, /of bucket trial is built/);
+  assert.match(log, /of bucket trial is damaged/);
+  assert.doesNotMatch(log, /trial#/);
+});
+
 test("the purge reads only its own bucket, and goes on after a kill, through a wide row and past damage", () => {
   const scene = new Scene({ limits: { scanRowsMax: 16 }, buckets: { [TRIAL]: { type: "row", cells: "register" } } });
   scene.fill(60, { bucket: "other" });

@@ -5,6 +5,7 @@
  * Of an agreed cell, the state with the highest ballot counts, even if only one owner has accepted it. A proposer that
  * hears all owners chooses the same.
  */
+
 import { written } from "../../../core/agreement/agreed-rules.js";
 import { DEFAULT_LIMITS } from "../../../core/config/limits.js";
 import { type Agreed, agreed } from "../../../core/crdt/agreed.js";
@@ -24,7 +25,7 @@ import {
   rowWithSort,
   sortOfRow,
 } from "../../../core/replica/rows.js";
-import { isForgotten } from "../../../core/ring/generations.js";
+import { isForgotten, publicNameOf } from "../../../core/ring/generations.js";
 import { compareBytes, equalBytes, NO_BYTES } from "../../../util/bytes.js";
 import { msOfTime } from "../backup-folder.js";
 import type { BackedUpBucket } from "./bucket.js";
@@ -84,7 +85,7 @@ export class MergedRows {
     const { whole, owners } = this.coverage.of(placementOfRow(first), partition);
     if (whole.length === 0) {
       this.onLoss(
-        `the outcome of a transaction lies in partition ${partition} of ${bucketOfRow(first)}, which needs a backup of ${owners.join(" or ")}`,
+        `the outcome of a transaction lies in partition ${partition} of ${publicNameOf(bucketOfRow(first))}, which needs a backup of ${owners.join(" or ")}`,
       );
     }
     const cell = this.find(first, agreed)?.state;
