@@ -18,22 +18,16 @@ const FORMAT_WITH_TRANSACTIONS = 5;
 /** Release 0.3.0 ignores unknown notes too, and cannot read an agreed state that names pages of ids. */
 const FORMAT_WITH_ID_PAGES = 6;
 /**
- * A release that knows no generations of buckets would serve dropped rows, and miss the present ones. It knows no
- * overrides either, so it would write with another `ttl` and at other levels.
+ * A release that knows no generations of buckets would serve dropped rows, and miss the present ones. It would also
+ * ignore overridden settings, and find nothing through typed indexes.
  */
 export const FORMAT_WITH_DROPS = 7;
-/** The kinds of indexes bar only peers. Release 0.3.0 does their store no lasting harm: see `definitionOf` in core/indexes. */
-const IN_FORMAT_4: readonly string[] = [
-  "array-indexes",
-  "clear",
-  "feed",
-  "indexes",
-  "typed-indexes",
-] satisfies Ability[];
+/** "array-indexes" bars only peers. Release 0.3.0 does its store no lasting harm: see `definitionOf` in core/indexes. */
+const IN_FORMAT_4: readonly string[] = ["array-indexes", "clear", "feed", "indexes"] satisfies Ability[];
 
 /** The lowest format that bars the releases which must not open a store with this ability. */
 export function formatFor(ability: string): 4 | 5 | 6 | 7 {
-  if (ability === "drop" || ability === "bucket-overrides") return FORMAT_WITH_DROPS;
+  if (ability === "drop" || ability === "bucket-overrides" || ability === "typed-indexes") return FORMAT_WITH_DROPS;
   if (ability === "id-pages") return FORMAT_WITH_ID_PAGES;
   return IN_FORMAT_4.includes(ability) ? FORMAT_WITH_REQUIREMENTS : FORMAT_WITH_TRANSACTIONS;
 }

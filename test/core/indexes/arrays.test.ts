@@ -5,7 +5,7 @@ import type { BucketConfig } from "../../../src/core/config/cluster.js";
 import { INDEX_ELEMENTS_MAX, indexFault, parseFields, typedField } from "../../../src/core/config/index-definition.js";
 import { definitionOf } from "../../../src/core/indexes/index-walk.js";
 import { tuplesOf } from "../../../src/core/indexes/tuples.js";
-import { requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
+import { formatFor, requiredAbilitiesIn } from "../../../src/core/replica/required-abilities.js";
 import { typingSlip } from "../../../src/server/cluster-file/typing-slips.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { propose, settle } from "../cluster-log/logged-cluster.js";
@@ -97,4 +97,8 @@ test("the progress that release 0.3.0 has stored counts only for an index withou
   const counts = (...fields: string[]): boolean =>
     definitionOf({ number: 1, bucket: "b", name: "i", fields, parsedFields: [] }) === JSON.stringify([1, "b", fields]);
   assert.deepEqual([counts("tags"), counts("tags[]"), counts(TYPED)], [true, false, false]);
+});
+
+test("a typed index bars earlier releases from the store, even without a table", () => {
+  assert.ok(formatFor("typed-indexes") > formatFor("id-pages"));
 });
