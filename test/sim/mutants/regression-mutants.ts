@@ -95,7 +95,7 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     name: "rows-before-feed-in-silence",
     defect: "a new disk ends the cursors of a feed without a warning",
     killedBy: ["core/feed/feed.test", "a new disk warns"],
-    edits: [{ file: JOURNALS, find: "log.warn(ROWS_BEFORE_FEED, { bucket })", replace: "" }],
+    edits: [{ file: JOURNALS, find: "log.warn(ROWS_BEFORE_FEED, { bucket: publicNameOf(bucket) })", replace: "" }],
   },
   {
     name: "acceptor-rejoins-tick-by-tick",
