@@ -164,7 +164,7 @@ export interface DeleteOptions extends CellOptions {
   /**
    * Makes this write idempotent: give a text that identifies it, or `true` for a random one. The write then counts once,
    * however often it is sent, and the client repeats it when its outcome is unknown. Such a write first reads a quorum,
-   * and makes the stored record 30 to 41 bytes larger for a day.
+   * and makes the stored record some tens of bytes larger for as long as the idempotency key is kept.
    */
   readonly idempotencyKey?: string | true | undefined;
   /**
@@ -393,7 +393,7 @@ export interface GetResult<Value = unknown> {
   readonly context: string;
   /** The version to give to `compareAndSet`, in buckets with `writes: agreed`. Undefined when the key does not exist. */
   readonly version?: string;
-  /** When the value expires, or the last of its siblings. Undefined if it does not, and from nodes before release 0.4.0. */
+  /** When the value expires, or the last of its siblings. Undefined if it does not. */
   readonly expiresAt?: Date;
   /** The replicas that the node asked for this read, and how they answered. */
   readonly replicas: readonly Replica[];

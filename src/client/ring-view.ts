@@ -39,7 +39,7 @@ export interface BucketDescription {
   readonly cells?: string | undefined;
   /** `agreed` if the bucket has `writes: agreed`, which makes it linearizable. Otherwise undefined. */
   readonly writes?: string | undefined;
-  /** How many milliseconds the bucket's values live. Nodes before release 0.2.0 do not say it. */
+  /** How many milliseconds the bucket's values live, if the node says so. */
   readonly ttlMs?: number | undefined;
 }
 

@@ -11,7 +11,7 @@ export type PublishOptions = Pick<CallOptions, "timeoutMs" | "signal">;
 export interface PublishResult {
   /** How many subscribers got the message. A client counts once for each of its channels and patterns that match. */
   readonly receivers: number;
-  /** Nodes that are down, late or of an earlier release. Their subscribers may have missed the message. */
+  /** Nodes that are down, late or unable to deliver messages. Their subscribers may have missed the message. */
   readonly unreached: readonly string[];
 }
 
