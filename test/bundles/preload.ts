@@ -5,7 +5,9 @@ import { join } from "node:path";
 import { PROGRAMS } from "./programs.js";
 
 const [, program, firstWord = ""] = process.argv;
-for (const [name, file] of Object.entries(PROGRAMS)) {
+// Only the original `runMain` obeys --import, with which a node is profiled or weighed.
+const hasImports = `${process.env.NODE_OPTIONS} ${process.execArgv}`.includes("--import");
+for (const [name, file] of hasImports ? [] : Object.entries(PROGRAMS)) {
   if (file === program && require("node:worker_threads").isMainThread) Module.runMain = () => runBundle(name, file);
 }
 
