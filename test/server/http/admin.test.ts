@@ -133,7 +133,7 @@ test("the log level is set by a POST, and each answer is logged while it is debu
     assert.equal((await other.ask("POST", path + query)).status, 400, query);
   }
   await other.stop();
-  const { durationMs, ...first } = lines[0] as { durationMs: number };
+  const { durationMs, ...first } = JSON.parse(JSON.stringify(lines[0]));
   assert.deepEqual(first, { sentence: "request", method: "POST", path: `${path}?level=warn`, status: 200 });
   assert.ok(durationMs > 0);
 });
