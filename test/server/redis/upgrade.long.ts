@@ -80,7 +80,8 @@ test("exact keys are refused while a node of 0.2.0 runs, which would look for th
   skip: reasonToSkip(release),
 }, async (context) => {
   const { cluster, nodes } = await createCluster(
-    paced({ nodes: 2, redis: { keys: "exact" } }, DETECTS_FAILURES_SLOWLY),
+    // A store that is killed in its first second waits out the clocks' skew before it takes part in agreements.
+    paced({ nodes: 2, redis: { keys: "exact" }, limits: { clockSkewMsMax: 3000 } }, DETECTS_FAILURES_SLOWLY),
   );
   context.after(() => cluster.stop());
   const [n1, n2] = nodes as [TestNode, TestNode];
