@@ -10,7 +10,7 @@ import { cursorIn } from "../core/feed/feed-cursor.js";
 import type { NodeId } from "../core/ports.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
 import { between, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
-import { mayExpire } from "./checkers/feed-expiry.js";
+import { isOfDroppedBucket, mayExpire } from "./checkers/feed-expiry.js";
 import { type Cell, FeedMirror, type MirrorHost } from "./checkers/feed-mirror.js";
 import type { FeedReading, Script } from "./script/script.js";
 
@@ -189,7 +189,10 @@ export class FeedReader {
 
   private onRefused({ kind, detail }: { kind: string; detail: string }): void {
     const cursor = kind === "cursor-expired" ? cursorIn(this.bucket, this.cursor ?? "") : undefined;
-    const hasReason = cursor !== undefined && mayExpire(this.host, cursor, detail, this.lastUnawareMs);
+    const hasReason =
+      cursor !== undefined &&
+      (isOfDroppedBucket(this.host.cluster, this.bucket, cursor) ||
+        mayExpire(this.host, cursor, detail, this.lastUnawareMs));
     if (this.host.checks.count("feedCursor", hasReason)) this.fail(`a reader was refused without a reason (${detail})`);
     this.host.noted.add(CURSOR_EXPIRED);
     this.mirror = undefined;

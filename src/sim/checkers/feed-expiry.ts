@@ -36,6 +36,12 @@ export function mayExpire(host: ExpiryHost, cursor: Cursor, detail: string, unaw
   return hasCollected && sinceMs < clocks.nowMs() - limits.carrierAgeMaxMs && hasOtherStores(cluster, cursor);
 }
 
+/** Whether a drop of its bucket has ended the feed of a cursor. */
+export function isOfDroppedBucket({ topology }: SimCluster, bucket: string, cursor: Cursor): boolean {
+  const isPresent = [...(topology.features?.values() ?? [])].some(({ feed }) => feed?.number === cursor.feed);
+  return !isPresent && topology.drops?.generations.has(bucket) === true;
+}
+
 /** Whether the entries behind a reader's place in a node's journal were too old or too many. */
 function mayBeTrimmed(cluster: SimCluster, node: NodeId, cursor: Cursor, doubtedMs: number, offMs: number): boolean {
   const { feedKeptMs, feedBytesMax } = cluster.config.limits;
