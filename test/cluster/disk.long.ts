@@ -34,12 +34,10 @@ test("a full disk answers puts with 507 and still reads, and accepts them again 
     assert.ok(stored.length > 5);
     for (const key of stored) assert.ok((await cluster.get("n1", "b", key)).body.equals(VALUE), key);
     // Deletes make room.
-    for (const key of stored.splice(0))
-      assert.equal(
-        (await cluster.call("DELETE", "n1", `/v1/buckets/b/keys/${encodeURIComponent(key)}`)).status,
-        204,
-        key,
-      );
+    for (const key of stored.splice(0)) {
+      const { status, body } = await cluster.call("DELETE", "n1", `/v1/buckets/b/keys/${encodeURIComponent(key)}`);
+      assert.equal(status, 204, `${key}: ${body}`);
+    }
     assert.equal((await fill()).status, 204);
     await eventually(fill, ({ status }) => status !== 204);
     const grown = spawnSync("mount", ["-o", `remount,size=${4 * DISK_BYTES}`, folder]);

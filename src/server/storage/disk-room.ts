@@ -64,6 +64,8 @@ export class DiskRoom {
   private updatedMs = 0;
   /** The growth of rows since the last measurement. */
   private claimedBytes = 0;
+  /** The growth that was granted to a batch which is not committed yet, so that no measurement shows it. */
+  private batchBytes = 0;
   /** The growth that was refused last. The disk counts as full until there is room for it. */
   private refusedBytes = 0;
   private isLow = false;
@@ -101,6 +103,11 @@ export class DiskRoom {
     return false;
   }
 
+  /** Says that all growth that was granted is now among the store's sizes, or has been given up. */
+  endBatch(): void {
+    this.batchBytes = 0;
+  }
+
   update(space: StoreSizes): void {
     this.updatedMs = performance.now();
     this.claimedBytes = 0;
@@ -111,7 +118,7 @@ export class DiskRoom {
     if (disk === undefined) return;
     this.meter?.gauge("murmur_disk_free_bytes", disk.freeBytes);
     this.reserveBytes = Math.min(this.limits.diskReserveBytes, disk.bytes * RESERVE_SHARE);
-    this.freeBytes = disk.freeBytes + space.freeBytes - space.growthBytes - this.othersBytes;
+    this.freeBytes = disk.freeBytes + space.freeBytes - space.growthBytes - this.othersBytes - this.batchBytes;
     if (this.freeBytes < this.reserveBytes) this.onFull();
     else if (this.isFull && this.freeBytes >= 2 * this.reserveBytes + this.refusedBytes) this.onRoomAgain();
     this.warnIfLow(Math.max(2 * this.reserveBytes, Math.min(LOW_BYTES_MAX, disk.bytes * LOW_SHARE)));
@@ -120,7 +127,11 @@ export class DiskRoom {
   private take(bytes: number): boolean {
     const keptBytes = bytes <= SMALL_GROWTH_BYTES ? this.reserveBytes / 2 : this.reserveBytes;
     if (this.freeBytes - bytes < keptBytes) return false;
+    // A batch may go into a WAL that is at its limit already, and then lies on the disk twice. If the second copy did not
+    // fit, no checkpoint could empty the WAL, and deletes would fail for good.
+    if (this.freeBytes - bytes - (this.batchBytes + bytes) < this.reserveBytes / 2) return false;
     this.freeBytes -= bytes;
+    this.batchBytes += bytes;
     this.claimedBytes += bytes;
     return true;
   }

@@ -61,6 +61,8 @@ const BEFORE_CACHE_KIB = 1024;
 const FREE_SHARE_KEPT = 1 / 8;
 /** The bytes that one step gives back to the file system. That takes less than a millisecond on the event loop. */
 const SHRINK_BYTES = 128 * 1024;
+/** The pages that a step moves go through the WAL, which on a small and full disk has no room to grow. */
+const SHRINK_SHARE_OF_WAL = 1 / 8;
 
 export class WalEngine implements StorageEngine {
   private readonly files: StoreFiles;
@@ -145,8 +147,10 @@ export class WalEngine implements StorageEngine {
   shrink(onDone: () => void): void {
     this.checkpoints.beforeGroup(() => {
       const spare = this.sparePages();
+      const stepBytes = Math.min(SHRINK_BYTES, this.walFileBytes * SHRINK_SHARE_OF_WAL);
+      const pages = Math.min(spare, Math.ceil(stepBytes / this.files.pageBytes));
       // This change is not synced: the next sync of the WAL includes it.
-      const error = spare > 0 ? this.written.vacuum(Math.min(spare, SHRINK_BYTES / this.files.pageBytes)) : undefined;
+      const error = spare > 0 ? this.written.vacuum(pages) : undefined;
       // A damaged page would fail each step. Nothing has changed, and the free pages are still used again.
       if (error?.kind === "io") this.hasAutoVacuum = false;
       if (spare <= 0) this.checkpoints.passSoon();

@@ -163,6 +163,7 @@ export class SqliteStorage implements Storage {
     const group = this.groupFor(batch);
     for (const write of batch) group.add(write);
     group.callbacks.push(onDone);
+    this.store?.room.endBatch();
   }
 
   release(): void {
@@ -290,6 +291,7 @@ export class SqliteStorage implements Storage {
 
   /** Measures the free room from time to time, and gives free pages back between the groups. */
   private watchDisk(room: DiskRoom): void {
+    room.endBatch();
     room.update(this.measure());
     this.isShrinkDue = this.engine.canShrink();
     this.diskPollTimer = setTimeout(

@@ -47,7 +47,11 @@ test("rows share the room above the reserve; small growth may use half of the re
   room.update(space);
   // Nothing is written here, so only the claims count until the next look.
   const full = () => leaving(0);
-  const claims = Array.from({ length: 4 }, () => room.claim(RESERVE_BYTES * 0.9, () => space));
+  const claims = Array.from({ length: 4 }, () => {
+    const isGranted = room.claim(RESERVE_BYTES * 0.9, () => space);
+    room.endBatch();
+    return isGranted;
+  });
   assert.deepEqual(claims.slice(0, 2), [true, true]);
   room.update(leaving(0.75 * RESERVE_BYTES));
   assert.deepEqual([room.claim(1000, full), room.claim(0, full)], [false, true]);
@@ -59,4 +63,15 @@ test("on a small disk the log is shorter", () => {
   const limits = limitsOnDisk(join(tmpdir(), "not", "there", "yet"), { ...DEFAULT_LIMITS, walBytesMax: 1e15 }, 2);
   assert.ok(limits.walBytesMax >= MIB / 80 && limits.walBytesMax <= (blocks * bsize) / 80 + 1);
   assert.equal(limitsOnDisk(tmpdir(), { ...DEFAULT_LIMITS, walBytesMax: 1 }, 1).walBytesMax, 1);
+});
+
+test("the claims of one batch add up although the disk is measured between them, and leave it room in the WAL", () => {
+  const room = new DiskRoom(tmpdir(), DEFAULT_LIMITS, 0);
+  const space = leaving(3 * RESERVE_BYTES);
+  room.update(space);
+  const claim = () => room.claim(RESERVE_BYTES / 2, () => space);
+  assert.deepEqual(Array.from({ length: 5 }, claim), [true, true, false, false, false]);
+  room.endBatch();
+  room.update(space);
+  assert.equal(claim(), true);
 });
