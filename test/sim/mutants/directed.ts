@@ -7,8 +7,11 @@ import type { DirectedMutant } from "./mutant.js";
 /** A test takes about a second. After this time it hangs, which is no kill. */
 const TEST_MS_MAX = 180_000;
 const OUTPUT_BYTES_MAX = 2 ** 26;
-/** Most of these processes end before optimising their code pays. */
-const V8_FLAGS = ["--single-threaded-gc", "--min-semi-space-size=16", "--no-opt"];
+/** Most of these processes end before optimising their code pays. Node.js 22 has no flag for the budget any more. */
+const V8_FLAGS = [
+  ...["--single-threaded-gc", "--min-semi-space-size=16"],
+  process.version.startsWith("v20.") ? "--interrupt-budget=3000000" : "--no-opt",
+];
 /** The result of a test with its details, in the Test Anything Protocol. */
 const RESULT = /^( *)(?<verdict>ok|not ok) \d+ - (?<name>[^\n]*)\n.*?^\1 {2}\.\.\.$/gms;
 
