@@ -31,6 +31,8 @@ const SMALL_GROWTH_BYTES = 64;
 const UPDATE_PAUSE_MS = 5;
 /** After rows have grown by this share of the reserve, the disk is measured again: other programs may use it too. */
 const CLAIMED_SHARE = 1 / 8;
+/** A batch that has this share of the room for the WAL may grow no further. */
+const BATCH_SHARE = 1 / 4;
 
 /** The sizes of a store's files. */
 export interface StoreSizes {
@@ -60,6 +62,8 @@ export function limitsOnDisk(dir: string, limits: Limits, stores: number): Limit
 export class DiskRoom {
   /** The free room at the last measurement, less the growth of rows since then. */
   private freeBytes = Number.POSITIVE_INFINITY;
+  /** The free room at the last measurement without the database's free pages, which the WAL cannot use. */
+  private walRoomBytes = Number.POSITIVE_INFINITY;
   private reserveBytes = 0;
   private updatedMs = 0;
   /** The growth of rows since the last measurement. */
@@ -118,7 +122,8 @@ export class DiskRoom {
     if (disk === undefined) return;
     this.meter?.gauge("murmur_disk_free_bytes", disk.freeBytes);
     this.reserveBytes = Math.min(this.limits.diskReserveBytes, disk.bytes * RESERVE_SHARE);
-    this.freeBytes = disk.freeBytes + space.freeBytes - space.growthBytes - this.othersBytes - this.batchBytes;
+    this.walRoomBytes = disk.freeBytes - space.growthBytes - this.othersBytes;
+    this.freeBytes = this.walRoomBytes + space.freeBytes - this.batchBytes;
     if (this.freeBytes < this.reserveBytes) this.onFull();
     else if (this.isFull && this.freeBytes >= 2 * this.reserveBytes + this.refusedBytes) this.onRoomAgain();
     this.warnIfLow(Math.max(2 * this.reserveBytes, Math.min(LOW_BYTES_MAX, disk.bytes * LOW_SHARE)));
@@ -127,13 +132,19 @@ export class DiskRoom {
   private take(bytes: number): boolean {
     const keptBytes = bytes <= SMALL_GROWTH_BYTES ? this.reserveBytes / 2 : this.reserveBytes;
     if (this.freeBytes - bytes < keptBytes) return false;
-    // A batch may go into a WAL that is at its limit already, and then lies on the disk twice. If the second copy did not
-    // fit, no checkpoint could empty the WAL, and deletes would fail for good.
-    if (this.freeBytes - bytes - (this.batchBytes + bytes) < this.reserveBytes / 2) return false;
+    if (!this.fitsInWal(bytes)) return false;
     this.freeBytes -= bytes;
     this.batchBytes += bytes;
     this.claimedBytes += bytes;
     return true;
+  }
+
+  /** A batch may go into a WAL that is at its limit already, and lies on the disk twice until the next checkpoint ends. */
+  private fitsInWal(bytes: number): boolean {
+    // If the second copy did not fit, no checkpoint could empty the WAL, and deletes would fail for good.
+    if (this.freeBytes - bytes - (this.batchBytes + bytes) < this.reserveBytes / 2) return false;
+    // A batch for which the WAL cannot grow would fail the deletes of its group too.
+    return this.batchBytes <= Math.max(this.walRoomBytes, this.reserveBytes) * BATCH_SHARE;
   }
 
   /** Warns once, until there is clearly more room: free room goes up and down with each checkpoint. */

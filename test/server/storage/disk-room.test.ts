@@ -8,12 +8,13 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { DiskRoom, limitsOnDisk } from "../../../src/server/storage/disk-room.js";
 
 const MIB = 1024 * 1024;
-const { bavail, blocks, bsize } = statfsSync(tmpdir());
+const { blocks, bsize } = statfsSync(tmpdir());
 const RESERVE_BYTES = Math.min(DEFAULT_LIMITS.diskReserveBytes, (blocks * bsize) / 20);
 
-/** The files of a store that leave about so much free room on this disk. */
-function leaving(bytes: number) {
-  return { databaseBytes: 0, walBytes: 0, freeBytes: bytes, growthBytes: bavail * bsize };
+/** The files of a store that leave about so much free room on this disk, of which `inPages` is within the database. */
+function leaving(bytes: number, inPages = 0) {
+  const growthBytes = statfsSync(tmpdir()).bavail * bsize - (bytes - inPages);
+  return { databaseBytes: 0, walBytes: 0, freeBytes: inPages, growthBytes };
 }
 
 test("each state of the disk is logged once, with the folder, the free bytes and the remedy", () => {
@@ -69,9 +70,19 @@ test("the claims of one batch add up although the disk is measured between them,
   const room = new DiskRoom(tmpdir(), DEFAULT_LIMITS, 0);
   const space = leaving(3 * RESERVE_BYTES);
   room.update(space);
-  const claim = () => room.claim(RESERVE_BYTES / 2, () => space);
+  const claim = () => room.claim(RESERVE_BYTES / 2, () => leaving(3 * RESERVE_BYTES));
   assert.deepEqual(Array.from({ length: 5 }, claim), [true, true, false, false, false]);
   room.endBatch();
   room.update(space);
+  assert.equal(claim(), true);
+});
+
+test("free pages of the database do not let a batch outgrow the room for the WAL", () => {
+  const room = new DiskRoom(tmpdir(), DEFAULT_LIMITS, 0);
+  const space = leaving(100 * RESERVE_BYTES, 100 * RESERVE_BYTES);
+  room.update(space);
+  const claim = () => room.claim(RESERVE_BYTES, () => space);
+  assert.deepEqual([claim(), claim()], [true, false]);
+  room.endBatch();
   assert.equal(claim(), true);
 });
