@@ -77,6 +77,21 @@ test("the claims of one batch add up although the disk is measured between them,
   assert.equal(claim(), true);
 });
 
+test("a batch of small claims stops at the reserve", () => {
+  const room = new DiskRoom(tmpdir(), DEFAULT_LIMITS, 0);
+  const measure = () => leaving(1.3 * RESERVE_BYTES);
+  room.update(measure());
+  const claim = () => room.claim(0.2 * RESERVE_BYTES, measure);
+  assert.deepEqual([claim(), claim()], [true, false]);
+});
+
+test("a claim is refused if it fits into the database, but not into the WAL as well", () => {
+  const room = new DiskRoom(tmpdir(), DEFAULT_LIMITS, 0);
+  const measure = () => leaving(3 * RESERVE_BYTES);
+  room.update(measure());
+  assert.deepEqual([room.claim(1.5 * RESERVE_BYTES, measure), room.claim(RESERVE_BYTES, measure)], [false, true]);
+});
+
 test("free pages of the database do not let a batch outgrow the room for the WAL", () => {
   const room = new DiskRoom(tmpdir(), DEFAULT_LIMITS, 0);
   const space = leaving(100 * RESERVE_BYTES, 100 * RESERVE_BYTES);
