@@ -4,6 +4,9 @@ import Module from "node:module";
 import { join } from "node:path";
 import { PROGRAMS } from "./programs.js";
 
+/** By this time a node has started, and has mostly served some requests. */
+const FIRST_SAVE_MS = 3000;
+
 const [, program, firstWord = ""] = process.argv;
 // Only the original `runMain` obeys --import, with which a node is profiled or weighed.
 const hasImports = `${process.env.NODE_OPTIONS} ${process.execArgv}`.includes("--import");
@@ -20,8 +23,11 @@ function runBundle(name: string, file: string): void {
   const cache = `${filename}.${cachedDataVersionTag()}.${/^[a-z]{0,20}/.exec(firstWord)}`;
   const cachedData = existsSync(cache) ? readFileSync(cache) : undefined;
   const script = new Script(`(require, __dirname) => {${readFileSync(filename, "utf8")}}`, { filename, cachedData });
-  // At the exit, the cache has all functions that have run.
-  if (cachedData === undefined) process.once("exit", (code) => code === 0 && save(cache, script.createCachedData()));
+  if (cachedData === undefined) {
+    // At the exit, the cache has all functions that have run. But most nodes are killed, and never get there.
+    process.once("exit", (code) => code === 0 && save(cache, script.createCachedData()));
+    setTimeout(() => existsSync(cache) || save(cache, script.createCachedData()), FIRST_SAVE_MS).unref();
+  }
   script.runInThisContext()(Module.createRequire(file), __dirname);
 }
 
