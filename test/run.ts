@@ -59,6 +59,8 @@ const TOGETHER = [
 const DETERMINISTIC = ["sim/", "core/crdt/", "core/agreement/"];
 /** This one takes minutes, and no real time matters to it. So it runs beside all others, while they leave a core idle. */
 const IN_IDLE_TIME = "sim/simulation.long.ts";
+/** The binary of another Node.js for that test, if one is named. Node.js 24 needs two thirds of the time of 20 for it. */
+const SIMULATION_NODE = process.env.MURMUR_SIMULATION_NODE;
 /** These take longest among the tests with real processes. They start first, so that no core is idle at the end. */
 const LONGEST = ["bench/", "web/"];
 /** So many of the other long tests run at a time. */
@@ -84,10 +86,8 @@ const ALONE = [
  * All cores are busy with tests, so V8's helper threads only compete with them. And most code of tests has ended before
  * optimising it pays. Node.js 22 has no flag for the budget any more.
  */
-const V8_FLAGS = [
-  ...["--single-threaded-gc", "--min-semi-space-size=16"],
-  ...(process.version.startsWith("v20.") ? ["--interrupt-budget=600000"] : []),
-];
+const GC_FLAGS = ["--single-threaded-gc", "--min-semi-space-size=16"];
+const V8_FLAGS = [...GC_FLAGS, ...(process.version.startsWith("v20.") ? ["--interrupt-budget=600000"] : [])];
 
 /**
  * Only these tests reach a registry. The others run without NODE_EXTRA_CA_CERTS, because reading that file can take
@@ -222,13 +222,16 @@ async function run(
 ): Promise<number> {
   // By default Node leaves one core free, which is half of two.
   const concurrency = `--test-concurrency=${availableParallelism()}`;
-  const runner = spawn(process.execPath, [...V8_FLAGS, "--test", concurrency, ...files], {
+  const isSimulation = files.includes(compiled(IN_IDLE_TIME));
+  const otherNode = isSimulation ? SIMULATION_NODE : undefined;
+  const flags = otherNode === undefined ? V8_FLAGS : [...GC_FLAGS, "--test-reporter=tap"];
+  const runner = spawn(otherNode ?? process.execPath, [...flags, "--test", concurrency, ...files], {
     cwd: root,
     env: files.some((file) => INSTALLING.test(file)) ? process.env : { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
     stdio: ["inherit", output, output],
     detached: true,
   });
-  if (files.includes(compiled(IN_IDLE_TIME))) runInIdleTime(runner);
+  if (isSimulation) runInIdleTime(runner);
   const forward = (signal: NodeJS.Signals) => {
     isInterrupted = true;
     kill(runner, signal);

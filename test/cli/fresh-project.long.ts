@@ -17,16 +17,19 @@ const checkout = fileURLToPath(new URL("../../../", import.meta.url));
 const folder = realpathSync(mkdtempSync(join(tmpdir(), "murmur-fresh-")));
 const project = join(folder, "shop");
 const modules = join(project, "node_modules");
-const QUIET = ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
+const QUIET = ["--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline", "--loglevel=error"];
 let ports: readonly number[];
 
 /** Without the variables that `npm run` has set for this checkout. */
 const inherited = Object.entries(process.env).filter(
   ([name]) => !/^npm_(package|lifecycle|config_local)|^MURMUR_/.test(name),
 );
-const env = Object.fromEntries(inherited);
+const npmEnv = Object.fromEntries(inherited);
+/** Only npm reaches a registry, and to read that file can take longer than the rest of Node's start. */
+const plainEnv = { ...npmEnv, NODE_EXTRA_CA_CERTS: undefined };
 
 function run(command: string, words: readonly string[], cwd = project): string {
+  const env = command === "npm" ? npmEnv : plainEnv;
   return execFileSync(command, words, { cwd, env, encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
 }
 
@@ -53,7 +56,7 @@ async function seesAllReady(url: string): Promise<boolean> {
 
 /** Runs `murmur up` for as long as `work` takes, and returns its output up to then. */
 async function whileUp(work: () => void): Promise<string> {
-  const up = spawn(process.execPath, [join(modules, ".bin", "murmur"), "up"], { cwd: project, env });
+  const up = spawn(process.execPath, [join(modules, ".bin", "murmur"), "up"], { cwd: project, env: plainEnv });
   const ended = once(up, "exit");
   let output = "";
   for (const stream of [up.stdout, up.stderr]) {
