@@ -34,7 +34,7 @@ interface Arm {
 const COMMANDS = ["SET", "GET", "INCR"] as const;
 const PIPELINES = [1, 16];
 const KEYS = 100_000;
-const CONNECTIONS = 50;
+export const CONNECTIONS = 50;
 const MURMUR = "MurmurDB";
 const REDIS = "Redis";
 

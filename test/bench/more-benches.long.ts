@@ -7,6 +7,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { profiled } from "../../bench/profile/profile.js";
+import { CONNECTIONS } from "../../bench/redis/redis-benchmark.js";
 import { lastRelease } from "../../bench/release/builds.js";
 import { closingAfter, temporaryFolder } from "../../bench/shared/closing.js";
 import { run as runSize } from "../../bench/size/size.js";
@@ -41,8 +42,9 @@ test("a bench that is killed leaves no process and no folder behind", { skip }, 
     const bench = spawn(process.execPath, [RUN, REDIS], { env: { ...process.env, TMPDIR: path } });
     keep({ close: async () => void bench.kill("SIGKILL") });
     await once(bench.stderr, "data");
-    // The bench starts a client right after that line. When it sleeps again, it has told its cleanup process of it.
-    const hasClient = () => descendantsOf(bench.pid as number).some((pid) => statOf(pid).includes("(redis-benchmark)"));
+    // The bench starts a client right after that line, and sleeps until that runs. When the client has connected and
+    // the bench sleeps again, it has told its cleanup process of it.
+    const hasClient = () => descendantsOf(bench.pid as number).some(isConnectedClient);
     await eventually(() => hasClient() && statOf(bench.pid as number).includes(") S "));
     const processes = descendantsOf(bench.pid as number);
     assert.ok(processes.length >= 6, "three nodes and three servers of Redis run");
@@ -54,6 +56,10 @@ test("a bench that is killed leaves no process and no folder behind", { skip }, 
 function descendantsOf(pid: number): number[] {
   const children = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number);
   return children.flatMap((child) => [child, ...descendantsOf(child)]);
+}
+
+function isConnectedClient(pid: number): boolean {
+  return statOf(pid).includes("(redis-benchmark)") && readdirSync(`/proc/${pid}/fd`).length > CONNECTIONS;
 }
 
 /** A process that has ended stays listed, in the state Z, until its new parent has collected it. */
