@@ -21,6 +21,7 @@ import {
 import { availableParallelism, constants, setPriority, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { GC_FLAGS, JIT_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
 
 /**
  * Time limits for all short tests, one file of long tests, and all files given: several times what they take on two
@@ -57,6 +58,8 @@ const TOGETHER = [
 ];
 /** Long tests whose names begin so run first. They do the same each time, so a failure there is never a matter of luck. */
 const DETERMINISTIC = ["sim/", "core/crdt/", "core/agreement/"];
+/** They yield to the real nodes of the packed package, which CI runs beside them. */
+const DETERMINISTIC_PRIORITY = 5;
 /** This one takes minutes, and no real time matters to it. So it runs beside all others, while they leave a core idle. */
 const IN_IDLE_TIME = "sim/simulation.long.ts";
 /** The binary of another Node.js for that test, if one is named. Node.js 24 needs two thirds of the time of 20 for it. */
@@ -82,12 +85,7 @@ const ALONE = [
   "cluster/upgrade/",
 ];
 
-/**
- * All cores are busy with tests, so V8's helper threads only compete with them. And most code of tests has ended before
- * optimising it pays. Node.js 22 has no flag for the budget any more.
- */
-const GC_FLAGS = ["--single-threaded-gc", "--min-semi-space-size=16"];
-const V8_FLAGS = [...GC_FLAGS, ...(process.version.startsWith("v20.") ? ["--interrupt-budget=600000"] : [])];
+const V8_FLAGS = [...GC_FLAGS, ...JIT_FLAGS];
 
 /**
  * Only these tests reach a registry. The others run without NODE_EXTRA_CA_CERTS, because reading that file can take
@@ -112,7 +110,7 @@ if (sources.length === 0 || missing !== undefined) {
 const scratch = mkdtempSync(join(tmpdir(), "murmur-tests-"));
 process.once("exit", () => rmSync(scratch, { recursive: true, force: true }));
 let isInterrupted = false;
-process.env.MURMUR_TEST_NODE_FLAGS ??= V8_FLAGS.join(" ");
+process.env.MURMUR_TEST_NODE_FLAGS ??= NO_GC_THREADS;
 if (isLong && !process.argv.includes("--unbundled")) await useBundles();
 const ending = new AbortController();
 process.exitCode = isLong ? await runLong() : await runShort();
@@ -232,6 +230,8 @@ async function run(
     detached: true,
   });
   if (isSimulation) runInIdleTime(runner);
+  else if (isLong && DETERMINISTIC.some((start) => files[0]?.startsWith(compiled(start))))
+    lowerPriority(runner, DETERMINISTIC_PRIORITY);
   const forward = (signal: NodeJS.Signals) => {
     isInterrupted = true;
     kill(runner, signal);
@@ -249,12 +249,15 @@ async function run(
 
 /** Gives a runner the lowest priority, and ends it when another test has failed. */
 function runInIdleTime(runner: ChildProcess): void {
-  const { PRIORITY_LOW } = constants.priority;
   ending.signal.addEventListener("abort", () => runner.exitCode === null && kill(runner, "SIGKILL"));
+  lowerPriority(runner, constants.priority.PRIORITY_LOW);
+}
+
+function lowerPriority(runner: ChildProcess, priority: number): void {
   try {
-    setPriority(runner.pid as number, PRIORITY_LOW);
+    setPriority(runner.pid as number, priority);
     // Linux first shares the cores among the groups of detached processes, which have priorities of their own.
-    writeFileSync(`/proc/${runner.pid}/autogroup`, String(PRIORITY_LOW));
+    writeFileSync(`/proc/${runner.pid}/autogroup`, String(priority));
   } catch {
     // Other systems have no such file.
   }

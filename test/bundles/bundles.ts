@@ -7,15 +7,14 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { build, type PluginBuild } from "esbuild";
+import { type BuildOptions, build, type PluginBuild } from "esbuild";
 import { PROGRAMS } from "./programs.js";
 
 const PRELOAD = fileURLToPath(new URL("preload.js", import.meta.url));
 
 /** Writes the bundles into the folder. Returns the flag with which Node.js runs them in place of their programs. */
 export async function writeBundles(folder: string): Promise<string> {
-  await build({
-    entryPoints: { ...PROGRAMS, preload: PRELOAD },
+  const options: BuildOptions = {
     outdir: folder,
     outExtension: { ".js": ".cjs" },
     bundle: true,
@@ -23,13 +22,26 @@ export async function writeBundles(folder: string): Promise<string> {
     // Node.js 20 has a code cache only for scripts.
     format: "cjs",
     supported: { "dynamic-import": false },
-    banner: { js: '"use strict";' },
     plugins: [{ name: "as-script", setup }],
+  };
+  await build({ ...options, entryPoints: { preload: PRELOAD } });
+  await build({
+    ...options,
+    entryPoints: PROGRAMS,
+    banner: { js: '(require, __dirname) => { "use strict";' },
+    footer: { js: "}" },
+    // Each start reads the whole text. Names stay, so that stack traces can be read.
+    minifyWhitespace: true,
+    lineLimit: 500,
+    legalComments: "none",
   });
   return `--require=${join(folder, "preload.cjs")}`;
 }
 
 function setup(bundler: PluginBuild): void {
+  // The preload sets the flags of a node in its place.
+  if (bundler.initialOptions.entryPoints === PROGRAMS)
+    bundler.onLoad({ filter: /system.v8-flags\.js$/ }, () => ({ contents: "" }));
   bundler.onLoad({ filter: /dist.(src|test).*\.js$/ }, ({ path }) => ({ contents: asScript(path) }));
 }
 

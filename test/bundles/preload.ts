@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import Module from "node:module";
 import { join } from "node:path";
+import { JIT_FLAGS } from "../v8-flags.js";
 import { PROGRAMS } from "./programs.js";
 
 /** By this time a node has started, and has mostly served some requests. */
@@ -10,25 +11,38 @@ const FIRST_SAVE_MS = 3000;
 const [, program, firstWord = ""] = process.argv;
 // Only the original `runMain` obeys --import, with which a node is profiled or weighed.
 const hasImports = `${process.env.NODE_OPTIONS} ${process.execArgv}`.includes("--import");
-for (const [name, file] of hasImports ? [] : Object.entries(PROGRAMS)) {
-  if (file === program && require("node:worker_threads").isMainThread) Module.runMain = () => runBundle(name, file);
+const bundled = hasImports ? undefined : Object.entries(PROGRAMS).find(([, file]) => file === program);
+if (require("node:worker_threads").isMainThread) {
+  if (bundled === undefined) setTimeout(setJitFlags, 500).unref();
+  else Module.runMain = () => runBundle(...bundled);
 }
 
 function runBundle(name: string, file: string): void {
   const { cachedDataVersionTag }: typeof import("node:v8") = require("node:v8");
   const { Script }: typeof import("node:vm") = require("node:vm");
-  // A code cache holds only for the flags with which it was made, so a node must have set its own.
-  if (name === "test-node" || firstWord === "node") require("../../src/server/system/v8-flags.js");
   const filename = join(__dirname, `${name}.cjs`);
   const cache = `${filename}.${cachedDataVersionTag()}.${/^[a-z]{0,20}/.exec(firstWord)}`;
   const cachedData = existsSync(cache) ? readFileSync(cache) : undefined;
-  const script = new Script(`(require, __dirname) => {${readFileSync(filename, "utf8")}}`, { filename, cachedData });
-  if (cachedData === undefined) {
-    // At the exit, the cache has all functions that have run. But most nodes are killed, and never get there.
-    process.once("exit", (code) => code === 0 && save(cache, script.createCachedData()));
-    setTimeout(() => existsSync(cache) || save(cache, script.createCachedData()), FIRST_SAVE_MS).unref();
-  }
+  const script = new Script(readFileSync(filename, "utf8"), { filename, cachedData });
+  // A code cache holds only for the flags with which it was made, and so does the one of Node's own modules. So the
+  // flags change only when a node has loaded its code and started its thread.
+  const setFlags = () => {
+    setJitFlags();
+    if (name === "test-node" || firstWord === "node") require("../../src/server/system/v8-flags.js");
+  };
+  const saveCache = (code = 0) => code === 0 && !existsSync(cache) && save(cache, script.createCachedData());
+  if (cachedData === undefined) process.once("exit", saveCache);
+  else process.once("worker", (worker) => worker.once("online", setFlags));
+  setTimeout(() => {
+    saveCache();
+    process.off("exit", saveCache);
+    setFlags();
+  }, FIRST_SAVE_MS).unref();
   script.runInThisContext()(Module.createRequire(file), __dirname);
+}
+
+function setJitFlags(): void {
+  for (const flag of JIT_FLAGS) require("node:v8").setFlagsFromString(flag);
 }
 
 function save(file: string, bytes: Buffer): void {
