@@ -1,17 +1,17 @@
 /** Runs the test that a mutant names, with its defect. The ordinary runs of the tests show that it passes without. */
 import { execFile } from "node:child_process";
 import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { JIT_FLAGS, NO_GC_THREADS } from "../../v8-flags.js";
 import { KEEP_LINKS, withBuild } from "./build.js";
 import type { DirectedMutant } from "./mutant.js";
 
 /** A test takes about a second. After this time it hangs, which is no kill. */
 const TEST_MS_MAX = 180_000;
 const OUTPUT_BYTES_MAX = 2 ** 26;
-/** Most of these processes end before optimising their code pays. Node.js 22 has no flag for the budget any more. */
-const V8_FLAGS = [
-  ...["--single-threaded-gc", "--min-semi-space-size=16"],
-  process.version.startsWith("v20.") ? "--interrupt-budget=3000000" : "--no-opt",
-];
+/** The tests that load.ts can load. */
+const OF_CORE = /^(core|sim)\//;
+const WITH_OWN_LOADER = ["--experimental-vm-modules", fileURLToPath(new URL("run-test.js", import.meta.url))];
 /** The result of a test with its details, in the Test Anything Protocol. */
 const RESULT = /^( *)(?<verdict>ok|not ok) \d+ - (?<name>[^\n]*)\n.*?^\1 {2}\.\.\.$/gms;
 
@@ -19,14 +19,15 @@ const RESULT = /^( *)(?<verdict>ok|not ok) \d+ - (?<name>[^\n]*)\n.*?^\1 {2}\.\.
 export function whyTestSpares(mutant: DirectedMutant): Promise<string | undefined> {
   const [file, words] = mutant.killedBy;
   const pattern = words.replace(/[^\w ]/g, "\\$&");
-  const flags = [...V8_FLAGS, ...KEEP_LINKS, "--test-reporter=tap", `--test-name-pattern=${pattern}`];
+  const loader = OF_CORE.test(file) ? WITH_OWN_LOADER : [...JIT_FLAGS, ...KEEP_LINKS];
+  const flags = [NO_GC_THREADS, "--test-reporter=tap", `--test-name-pattern=${pattern}`, ...loader];
   return withBuild(mutant, async (folder) =>
     whyNoKill(await outputOf([...flags, join(folder, "test", `${file}.js`)]), words),
   );
 }
 
 function outputOf(argv: readonly string[]): Promise<string> {
-  const env = { ...process.env, NODE_TEST_CONTEXT: undefined, MURMUR_FUZZ_SEED: undefined };
+  const env = { ...process.env, NODE_OPTIONS: undefined, NODE_TEST_CONTEXT: undefined, MURMUR_FUZZ_SEED: undefined };
   const options = { env, timeout: TEST_MS_MAX, killSignal: "SIGKILL", maxBuffer: OUTPUT_BYTES_MAX } as const;
   return new Promise((resolve) =>
     execFile(process.execPath, argv, options, (_, stdout, stderr) => resolve(stdout + stderr)),

@@ -1,7 +1,6 @@
 /** Runs seeds in a worker thread, so that a build can be unloaded afterwards. */
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
-import { KEEP_LINKS } from "./build.js";
 import type { Trial } from "./seed-worker.js";
 
 /** A seed takes about a second. After this time the run hangs, which counts as an error and not as a kill. */
@@ -13,7 +12,7 @@ export class SeedRunner {
   constructor(folder: string) {
     this.worker = new Worker(new URL("./seed-worker.js", import.meta.url), {
       workerData: folder,
-      execArgv: KEEP_LINKS,
+      execArgv: ["--experimental-vm-modules", "--disable-warning=ExperimentalWarning"],
     });
   }
 

@@ -1,7 +1,7 @@
 /** The worker thread: runs seeds with the build in a given folder, and answers with the failure, if any. */
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { parentPort, workerData } from "node:worker_threads";
+import { load } from "./load.js";
 import type { Walk } from "./mutant.js";
 
 export interface Trial {
@@ -10,17 +10,24 @@ export interface Trial {
   readonly walk: Walk | undefined;
 }
 
+interface Modules {
+  "transaction-walk.js": typeof import("../../../src/sim/transaction-walk.js");
+  "agreement-walk.js": typeof import("../../../src/sim/agreement-walk.js");
+  "script/draw.js": typeof import("../../../src/sim/script/draw.js");
+  "simulation.js": typeof import("../../../src/sim/simulation.js");
+}
+
 const folder: string = workerData;
-const load = (file: string) => import(pathToFileURL(join(folder, "src", "sim", file)).href);
+const moduleOf = <File extends keyof Modules>(file: File) => load<Modules[File]>(join(folder, "src", "sim", file));
 
 parentPort?.on("message", async (trial: Trial) => parentPort?.postMessage(await failureOf(trial)));
 
 async function failureOf({ seed, walk }: Trial): Promise<string | undefined> {
-  if (walk === "transactions") return (await load("transaction-walk.js")).walkTransactions(seed).fault;
+  if (walk === "transactions") return (await moduleOf("transaction-walk.js")).walkTransactions(seed).fault;
   if (walk === "agreement") {
-    const { walkAgreement } = await load("agreement-walk.js");
+    const { walkAgreement } = await moduleOf("agreement-walk.js");
     return walkAgreement(seed, { nodes: 3 }) ?? walkAgreement(seed, { nodes: 5 });
   }
-  const { drawScript } = await load("script/draw.js");
-  return (await load("simulation.js")).simulate(drawScript(seed)).failure;
+  const { drawScript } = await moduleOf("script/draw.js");
+  return (await moduleOf("simulation.js")).simulate(drawScript(seed)).failure;
 }
