@@ -6,7 +6,8 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
 
-const NAMES = ["chromium", "chromium-browser", "google-chrome"];
+/** The first is the same engine without the browser's windows, and needs less time. */
+const NAMES = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"];
 const WAIT_MS = 30_000;
 export const WIDE = { width: 1280, height: 860 };
 export const NARROW = { width: 390, height: 800 };
