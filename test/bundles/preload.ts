@@ -7,13 +7,15 @@ import { PROGRAMS } from "./programs.js";
 
 /** By this time a node has started, and has mostly served some requests. */
 const FIRST_SAVE_MS = 3000;
+/** By this time a program without a bundle has loaded those of Node's own modules that it needs. */
+const LOADED_MS = 500;
 
 const [, program, firstWord = ""] = process.argv;
 // Only the original `runMain` obeys --import, with which a node is profiled or weighed.
 const hasImports = `${process.env.NODE_OPTIONS} ${process.execArgv}`.includes("--import");
 const bundled = hasImports ? undefined : Object.entries(PROGRAMS).find(([, file]) => file === program);
 if (require("node:worker_threads").isMainThread) {
-  if (bundled === undefined) setTimeout(setJitFlags, 500).unref();
+  if (bundled === undefined) setTimeout(setJitFlags, LOADED_MS).unref();
   else Module.runMain = () => runBundle(...bundled);
 }
 
