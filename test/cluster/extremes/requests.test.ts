@@ -27,5 +27,5 @@ test("nodes answer the extremes of parameters, headers, fields and frames, and s
     assert.equal(await sender.inFrame({ ...get, target: `/${long}` }), 414);
     assert.equal(await sender.inFrame({ ...get, method: "PUT", body: utf8(long) }), 204);
 
-    await sweep(context, sender, () => 0.05);
+    await sweep(context, sender, 0.05);
   }));

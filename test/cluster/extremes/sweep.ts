@@ -45,15 +45,8 @@ function isTaken(status: Status): boolean {
   return status !== undefined && (status < 400 || status === 404);
 }
 
-/**
- * `timesOf`: how often each extreme of an operation is sent. Below 1 it is a chance, and the huge values are left out.
- * Each operation also gets its ordinary request.
- */
-export async function sweep(
-  context: TestContext,
-  sender: Sender,
-  timesOf: (operation: Operation) => number,
-): Promise<void> {
+/** `times`: how often each extreme is sent. Below 1 it is a chance, and the huge values are left out. */
+export async function sweep(context: TestContext, sender: Sender, times: number): Promise<void> {
   const random = new SeededRandom(SEED);
   const underWay = new Set<string>();
   const faults: string[] = [];
@@ -76,7 +69,7 @@ export async function sweep(
     return status;
   };
 
-  for (const operation of operations()) await sweepOne(operation, timesOf(operation), random, send);
+  for (const operation of operations()) await sweepOne(operation, times, random, send);
   assert.deepEqual(faults, [], `seed ${SEED}`);
   assert.ok(accepted > sent / 5, `only ${accepted} of ${sent} requests got past the checks`);
   context.diagnostic(`${sent} requests, ${accepted} got past the checks`);
