@@ -8,7 +8,7 @@ const DEADLINE_MS = 120_000;
 const EAGER_MS = 20;
 /** After that a pause is this share of the time waited so far, which leaves the processor to those who do the work. */
 const PAUSE_SHARE = 0.1;
-const PAUSE_MS_MAX = 100;
+const PAUSE_MS_MAX = 20;
 
 /** Waits until a condition is true. At the deadline it throws, and names the condition. */
 export function eventually(condition: () => boolean | Promise<boolean>, deadlineMs?: number): Promise<void>;
