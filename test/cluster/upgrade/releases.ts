@@ -26,6 +26,7 @@ export const RELEASES: readonly Release[] = [
   { commit: "08ecef6", hasAgreement: true, hasLog: false, hasTransactions: false },
   { commit: "c0f2a781", hasAgreement: true, hasLog: true, hasTransactions: false },
   { commit: "3466d746", hasAgreement: true, hasLog: true, hasTransactions: true },
+  { commit: "0c7edef3", hasAgreement: true, hasLog: true, hasTransactions: true },
 ];
 
 /** These folders have files with the same names as those that tests look for. */
