@@ -14,6 +14,8 @@ import type { Op, Put } from "../../src/core/crdt/operation.js";
 import { type AnyLattice, latticeNamed } from "../../src/core/crdt/registry.js";
 import type { Lock } from "../../src/core/crdt/slot.js";
 import { type Stamp, writeStamp } from "../../src/core/crdt/stamp.js";
+import { PeerIncarnations } from "../../src/core/membership/peer-incarnations.js";
+import { INCARNATIONS_KEY } from "../../src/core/node/wiring.js";
 import type { Write } from "../../src/core/ports.js";
 import { agreementKeyOf } from "../../src/core/replica/acceptor.js";
 import { READINESS_KEY } from "../../src/core/replica/empty-disk.js";
@@ -21,7 +23,7 @@ import { encodeHint, hintKey } from "../../src/core/replica/hint-index.js";
 import { encodeRow, ownRecord, partitionTokens } from "../../src/core/replica/rows.js";
 import { changeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
-import { NewBackup } from "../../src/server/storage/backup-folder.js";
+import { type BackedUpFile, backedUpFile, NewBackup, type NodeBackup } from "../../src/server/storage/backup-folder.js";
 import { copyChanges } from "../../src/server/storage/backup-rows.js";
 import { writeStore } from "../../src/server/storage/open.js";
 import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
@@ -113,14 +115,21 @@ function locked(row: Uint8Array, attemptUs: number, first: Uint8Array, op: Lock[
   );
 }
 
+/** What the manifest of a backup says. Without these it is one of an earlier release. */
+interface Notes {
+  readonly atMs?: number;
+  readonly nodes?: Readonly<Record<string, Partial<NodeBackup>>>;
+  readonly file?: BackedUpFile;
+}
+
 class Backups {
   private readonly folder = temporaryFolder();
   readonly dir = join(this.folder, "backups");
   readonly output = join(this.folder, "out.ndjson");
 
   /** Backs up nodes that have these records, and are ready unless a record says otherwise. Returns the backup's time. */
-  add(state: ClusterState, stores: Readonly<Record<string, readonly Write[]>>): string {
-    const backup = new NewBackup(this.dir, "shop", BACKUP_MS);
+  add(state: ClusterState, stores: Readonly<Record<string, readonly Write[]>>, notes: Notes = {}): string {
+    const backup = new NewBackup(this.dir, "shop", notes.atMs ?? BACKUP_MS);
     for (const [node, records] of Object.entries(stores)) {
       const store = join(this.folder, `${backup.time}-${node}.db`);
       writeStore(store, "DELETE", (to) => {
@@ -128,9 +137,10 @@ class Backups {
           to.prepare("REPLACE INTO rows VALUES (?, ?)").run(key, value);
       });
       const { chain, earlier, target } = backup.plan(node);
-      backup.add(node, { ...copyChanges(store, () => ({ files: earlier, target })), bytes: 0, chain });
+      const counts = copyChanges(store, () => ({ files: earlier, target }));
+      backup.add(node, { ...counts, bytes: 0, chain, ...notes.nodes?.[node] });
     }
-    return backup.finish().time;
+    return backup.finish(1, undefined, notes.file).time;
   }
 
   overwrite(time: string, node: string, { key, value }: Write): void {
@@ -189,7 +199,9 @@ test("replicas and increments are merged as of the chosen time, and no file chan
   assert.equal(await backups.values("users", "--at", first), "a=2 b=1 c=1");
   assert.equal(await backups.values("visits"), "v=7");
   assert.match((await backups.run("jobs")).stderr, /jobs was empty at that time/);
-  assert.match(await backups.failure("nothing"), /has no bucket nothing/);
+  const misspelt = await backups.failure("nothing", "--output", backups.output);
+  assert.match(misspelt, /has no bucket nothing/);
+  assert.doesNotMatch(misspelt, /--resume/);
   assert.match(await backups.failure("users", "--at", "2025"), /no backup until 2025/);
   assert.match(await backups.failure("users", "--after", "x"), /--after is not a position/);
   assert.match(await backups.failure("users", "--output", join(backups.dir, first, "n1.db")), /inside a backup/);
@@ -276,6 +288,93 @@ test("each phase of a change is covered, and a former owner brings nothing back"
   backups.add(SPLIT, { [former]: [a, deleted] });
   backups.add(done, { n3: [a] });
   assert.equal(await backups.values("users"), "a=1");
+});
+
+const TRIPLED = founded(layoutOf(["n1", "n2", "n3"], 3));
+const COPY: Partial<NodeBackup> = { incarnation: { isCopy: true, boundUs: 0 } };
+const DAY_MS = 86_400_000;
+const KEPT = stored("users/a", 1, put("1"));
+/** The ready owners have collected the tombstone of this value. */
+const DELETED = stored("users/b", 1, put("1"));
+
+/** The record of a node that has seen these incarnations of n3. The stores of `Backups` were ready in the actor 1. */
+function remembering(...incarnations: (readonly [actor: bigint, boundUs: number])[]): Write {
+  let bytes: Uint8Array = new Uint8Array();
+  const write = (written: Uint8Array) => {
+    bytes = written;
+  };
+  const peers = new PeerIncarnations(["n3"], { read: () => undefined, write }, 0);
+  for (const [actor, boundUs] of incarnations) peers.of("n3").observe(actor, boundUs, false);
+  peers.save();
+  return ownRecord(INCARNATIONS_KEY, bytes);
+}
+
+test("the ready owners decide about the old rows of a stale store", async () => {
+  const withBound = { n3: { incarnation: { isCopy: false, boundUs: 5 } } };
+  const causes: Record<string, { n1?: Write; n3?: Write; nodes?: Notes["nodes"] }> = {
+    "it is a copy": { nodes: { n3: COPY } },
+    "it is rebuilding": { n3: readiness(0) },
+    "a peer remembers a higher bound": { n1: remembering([1n, 6]), nodes: withBound },
+    "a peer remembers a later incarnation": { n1: remembering([1n, 5], [2n, 5]) },
+  };
+  const recent = stored("users/c", BACKUP_MS * 1000, put("1"));
+  // The counter was deleted and collected, and has begun anew.
+  const [before, since] = [3, 4].map((by) => stored("visits/v", by, { kind: "add", by })) as [Write, Write];
+  const stale = [KEPT, DELETED, recent, before, accepted("bank/a", agreedState(1, "old"))];
+  for (const [cause, { n1 = KEPT, n3 = KEPT, nodes = {} }] of Object.entries(causes)) {
+    const backups = new Backups();
+    backups.add(TRIPLED, { n1: [KEPT, since, n1], n2: [], n3: [...stale, n3] }, { nodes });
+    assert.equal(await backups.values("users"), "a=1 c=1", cause);
+    assert.equal(await backups.values("visits"), "v=4", cause);
+    assert.equal(await backups.values("bank"), "", cause);
+  }
+  const sound = new Backups();
+  sound.add(TRIPLED, { n1: [remembering([1n, 5])], n2: [], n3: [DELETED] }, { nodes: withBound });
+  assert.equal(await sound.values("users"), "b=1");
+});
+
+test("a part is stale if it is older than the others by the time for which tombstones are kept", async () => {
+  const file = { ...backedUpFile(configOf({})), carrierAgeMaxMs: 60_000 };
+  for (const [laterMs, notes, expected] of [
+    [DAY_MS, {}, "a=1"],
+    [120_000, {}, "a=1 b=1"],
+    [120_000, { file }, "a=1"],
+  ] as const) {
+    const backups = new Backups();
+    backups.add(TRIPLED, { n3: [KEPT, DELETED] });
+    backups.add(TRIPLED, { n1: [KEPT], n2: [KEPT] }, { atMs: BACKUP_MS + laterMs, ...notes });
+    assert.equal(await backups.values("users"), expected);
+  }
+  const backups = new Backups();
+  backups.add(TRIPLED, { n1: [KEPT], n2: [KEPT] });
+  backups.add(TRIPLED, { n3: [DELETED] }, { atMs: BACKUP_MS + DAY_MS, nodes: { n3: COPY } });
+  assert.equal(await backups.values("users"), "a=1", "a copy is no newer for a later backup");
+});
+
+test("what only stale stores have is exported with a warning if too few owners can decide", async () => {
+  const check = async (backups: Backups, nodes: string) => {
+    const { stdout, stderr } = await backups.run("users");
+    assert.equal(inShort(String(stdout)), "a=1 b=1");
+    assert.match(stderr, new RegExp(`has 1 record that may have been deleted .* such as b: .*\\(${nodes}\\)`));
+  };
+  const stores = { n1: [KEPT], n2: [KEPT], n3: [KEPT, DELETED] };
+  for (const nodes of [
+    { n2: COPY, n3: COPY },
+    { n1: COPY, n2: COPY, n3: COPY },
+    { n2: { damaged: 1 }, n3: COPY },
+  ]) {
+    const backups = new Backups();
+    backups.add(TRIPLED, stores, { nodes });
+    await check(backups, "n3");
+  }
+  const old = new Backups();
+  old.add(TRIPLED, { n2: stores.n3, n3: stores.n3 });
+  old.add(TRIPLED, { n1: stores.n1 }, { atMs: BACKUP_MS + DAY_MS });
+  await check(old, "n2, n3");
+  const rotten = new Backups();
+  const time = rotten.add(MIRRORED, { n1: stores.n3, n2: stores.n3 }, { nodes: { n2: COPY } });
+  rotten.overwrite(time, "n1", { key: DELETED.key, value: new Uint8Array(40) });
+  await check(rotten, "n2");
 });
 
 test("a node that joined later does not count once the cluster has been set back", async () => {

@@ -3,7 +3,7 @@
  */
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { type Backup, backupsIn, filesOf, isUpTo, type NodeBackup } from "../../server/storage/backup-folder.js";
+import { type Backup, backupsIn, isUpTo, type NodeBackup } from "../../server/storage/backup-folder.js";
 import type { Coverage } from "../../server/storage/merged-backup/coverage.js";
 import { OpenPart } from "../../server/storage/merged-backup/part.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
@@ -36,9 +36,9 @@ export function backupsUpTo(dir: string, at: string | undefined): Backup[] {
 export function openParts(dir: string, backups: readonly Backup[]): OpenPart[] {
   const parts: OpenPart[] = [];
   const tried = new Set<string>();
-  for (const { time, nodes } of backups.toReversed()) {
-    for (const [node, backup] of Object.entries(nodes)) {
-      const part = tried.has(node) ? undefined : openPart(dir, node, time, backup);
+  for (const backup of backups.toReversed()) {
+    for (const node of Object.keys(backup.nodes)) {
+      const part = tried.has(node) ? undefined : openPart(dir, node, backup);
       if (part !== undefined) parts.push(part);
       tried.add(node);
     }
@@ -49,11 +49,12 @@ export function openParts(dir: string, backups: readonly Backup[]): OpenPart[] {
 }
 
 /** A part that cannot be read is left out, since the others may cover its partitions. */
-function openPart(dir: string, node: string, time: string, backup: NodeBackup): OpenPart | undefined {
-  const name = `the backup ${time} of ${node}`;
-  if (backup.damaged > 0) say(`warning: ${name} lacks ${counted(backup.damaged, "damaged record")} of its store`);
+function openPart(dir: string, node: string, backup: Backup): OpenPart | undefined {
+  const name = `the backup ${backup.time} of ${node}`;
+  const { damaged } = backup.nodes[node] as NodeBackup;
+  if (damaged > 0) say(`warning: ${name} lacks ${counted(damaged, "damaged record")} of its store`);
   try {
-    return new OpenPart(node, time, filesOf(dir, node, backup));
+    return new OpenPart(dir, node, backup);
   } catch (error) {
     say(`warning: ${name} is left out: ${(error as Error).message}`);
     return undefined;

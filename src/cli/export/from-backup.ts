@@ -25,7 +25,7 @@ import type { OpenPart } from "../../server/storage/merged-backup/part.js";
 import { asBuffer, MalformedBytes, textOf } from "../../util/bytes.js";
 import { nearestName } from "../../util/text.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
-import { counted, say } from "../output/terminal.js";
+import { counted, say, shown } from "../output/terminal.js";
 import { withRemedy } from "../stores/backup.js";
 import { partitionsText, timeOf } from "../stores/backup-fit.js";
 import { halfTransactionRisk } from "../stores/backup-hold.js";
@@ -43,6 +43,7 @@ interface BackupOptions {
 const PAGE_BYTES = 256 * 1024;
 /** It also ends after this time, so that a small bucket in a large backup shows progress and can be stopped. */
 const PAGE_MS = 200;
+const KEYS_NAMED_MAX = 5;
 
 export function backupSource(name: string, dir: string, { at, force = false, output }: BackupOptions): ExportSource {
   const until = timeOf(at);
@@ -77,6 +78,8 @@ class BackupSource implements ExportSource {
   private readonly bucket: BackedUpBucket;
   private readonly rows: MergedRows;
   private expired = 0;
+  /** The records that only stale parts vouch for: their number, the first of their keys, and the nodes of the parts. */
+  private readonly unconfirmed = { count: 0, keys: new Set<string>(), nodes: new Set<string>() };
 
   constructor(
     private readonly name: string,
@@ -124,6 +127,13 @@ class BackupSource implements ExportSource {
         `warning: the backup ${part.time} of ${part.node} is damaged in ${partitionsText([...partitions])}; writes that only it had may be missing`,
       );
     }
+    const { count, keys, nodes } = this.unconfirmed;
+    if (count > 0) {
+      say(
+        `warning: the export has ${counted(count, "record")} that may have been deleted before the backup, such as ${[...keys].map(shown).join(", ")}: ` +
+          `only stale stores have them (${[...nodes].sort().join(", ")}), and too few ready replicas were backed up to decide`,
+      );
+    }
     if (this.expired > 0) say(`left out: ${counted(this.expired, "record")} that expired after the backup`);
     else if (records === 0) say(`${this.name} was empty at that time; --at chooses an earlier backup`);
   }
@@ -161,13 +171,19 @@ class BackupSource implements ExportSource {
     if (last === undefined && !this.bucket.isKnown) this.refuseName();
   }
 
-  private writesOf({ row, state }: MergedRow): Write[] {
+  private writesOf({ row, state, unconfirmed }: MergedRow): Write[] {
     const { lattice } = this.bucket;
     const { contents } = lattice.view(state, Date.now());
     if (contents.length === 0) this.expired += lattice.view(state, this.rows.timeMs).contents.length;
     const key = textOf(keyOfRow(row));
     const key64 = key === undefined ? asBuffer(keyOfRow(row)).toString("base64url") : undefined;
     const sort = textOf(sortOfRow(row)) || undefined;
+    if (unconfirmed !== undefined && contents.length > 0) {
+      const { keys, nodes } = this.unconfirmed;
+      this.unconfirmed.count += contents.length;
+      if (keys.size < KEYS_NAMED_MAX) keys.add(key ?? `base64url:${key64}`);
+      for (const { part } of unconfirmed) nodes.add(part.node);
+    }
     return contents.map(({ value, contentType, expiresAtMs, fields }) => {
       const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
       const op = fields === undefined ? undefined : editJson(fields as Fields);

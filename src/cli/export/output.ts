@@ -66,6 +66,7 @@ export class OutputFile implements Output {
   readonly begin: ExportProgress;
   private readonly file: number;
   private bytes = 0;
+  private last: string | undefined;
   private readonly unfinished: string;
   private readonly state: string;
 
@@ -86,6 +87,7 @@ export class OutputFile implements Output {
     this.bytes = found?.bytes ?? 0;
     ftruncateSync(this.file, this.bytes);
     this.begin = found ?? { after: undefined, records: 0 };
+    this.last = this.begin.after;
   }
 
   async write(text: string, progress: ExportProgress): Promise<void> {
@@ -98,6 +100,7 @@ export class OutputFile implements Output {
     const state = { ...this.identity, ...progress, bytes: this.bytes };
     writeFileSync(`${this.state}.new`, `${JSON.stringify(state)}\n`);
     renameSync(`${this.state}.new`, this.state);
+    this.last = progress.after;
   }
 
   finish(): void {
@@ -107,8 +110,8 @@ export class OutputFile implements Output {
     rmSync(this.state, { force: true });
   }
 
-  resumeHint(): string {
-    return "the same command with --resume goes on";
+  resumeHint(): string | undefined {
+    return this.last === undefined ? undefined : "the same command with --resume goes on";
   }
 
   private load(): (ExportProgress & { readonly bytes: number }) | undefined {

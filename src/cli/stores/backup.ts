@@ -9,7 +9,14 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { publicNameOf } from "../../core/ring/generations.js";
-import { type Backup, BackupError, backupsIn, type HoldRecord, NewBackup } from "../../server/storage/backup-folder.js";
+import {
+  type Backup,
+  BackupError,
+  backedUpFile,
+  backupsIn,
+  type HoldRecord,
+  NewBackup,
+} from "../../server/storage/backup-folder.js";
 import { backupFormatOf, missingRowsOf, type Part, readPart } from "../../server/storage/backup-parts.js";
 import type { CopyCounts } from "../../server/storage/backup-rows.js";
 import { type JobResult, Snapshots } from "../../server/storage/backup-threads.js";
@@ -51,15 +58,15 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
       isComplete = false;
       continue;
     }
-    const { rows, written, gone, damaged, gaps, bytes } = result;
-    fresh.add(node, { rows, written, gone, damaged, bytes, chain });
+    const { rows, written, gone, damaged, gaps, bytes, incarnation } = result;
+    fresh.add(node, { rows, written, gone, damaged, bytes, chain, incarnation });
     ownParts.push(readPart(node, fresh.time, [...earlier, target]));
     if (damaged + gaps === 0) continue;
     sayDamage(node, result);
     say(`other replicas have what ${node} lacks: ${commandLine("repair", [], { config: options.config })} fetches it`);
     isComplete = false;
   }
-  const done = withRemedy(dir, () => fresh.finish(backupFormatOf(ownParts), hold));
+  const done = withRemedy(dir, () => fresh.finish(backupFormatOf(ownParts), hold, backedUpFile(config)));
   // A restore would take the newest part of each node, so those of members on other hosts count too.
   const members = restoredMembers(ownParts);
   const others = members.filter((node) => done.nodes[node] === undefined);
@@ -79,7 +86,7 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
     } else say(`${leftOut}: run this command on its host too`);
   }
   sayHoldRisk(ownParts, done, options.together === true);
-  if (options.json) printJson({ ok: isComplete, ...done, missing });
+  if (options.json) printJson({ ok: isComplete, ...reported(done), missing });
   else if (Object.keys(done.nodes).length > 0) {
     print(table([HEAD, ...linesOf(done)], NUMBERS));
     const saved = Object.keys(done.nodes);
@@ -153,10 +160,15 @@ function list(dir: string, ids: readonly string[], options: BackupOptions): Exit
   const backups = withRemedy(dir, () => backupsIn(dir)).filter(
     ({ nodes }) => ids.length === 0 || ids.some((id) => nodes[id] !== undefined),
   );
-  if (options.json) printJson({ backups });
+  if (options.json) printJson({ backups: backups.map(reported) });
   else if (backups.length === 0) say(`there is no backup in ${dir}`);
   else print(table([HEAD, ...backups.flatMap(linesOf)], NUMBERS));
   return EXIT.ok;
+}
+
+/** A backup as `--json` shows it. Its notes of the cluster file have the form of the code, which is no promise to users. */
+function reported({ file: _, ...backup }: Backup): Omit<Backup, "file"> {
+  return backup;
 }
 
 const HEAD = ["TIME", "NODE", "RECORDS", "STORED", "GONE", "MIB"];

@@ -154,7 +154,7 @@ export class PeerIncarnations {
   }
 }
 
-function incarnationsIn(bytes: Uint8Array | undefined): ReadonlyMap<NodeId, IncarnationHistory> {
+export function incarnationsIn(bytes: Uint8Array | undefined): ReadonlyMap<NodeId, IncarnationHistory> {
   const stored = new Map<NodeId, IncarnationHistory>();
   if (bytes === undefined) return stored;
   const reader = new Reader(bytes);

@@ -83,7 +83,7 @@ import { isMade, othersAtStart } from "./live-config.js";
 import type { PeerQuestion } from "./node-api.js";
 import { replicaViewOf } from "./replica-view.js";
 
-const INCARNATIONS_KEY = ownKey("lives");
+export const INCARNATIONS_KEY: Uint8Array = ownKey("lives");
 
 export interface NodeOptions {
   readonly config: ClusterConfig;

@@ -56,7 +56,7 @@ function putClockRecord(record: ClockRecord & { readonly identity: string; reado
   return ownRecord(RECORD_KEY, writer.text(bootId).text(identity).u53(record.upgradedAtUs).finish());
 }
 
-function readClockRecord(storage: Storage): ClockRecord | undefined {
+export function readClockRecord(storage: Pick<Storage, "durable">): ClockRecord | undefined {
   const bytes = readOwnRecord(storage, RECORD_KEY);
   if (bytes === undefined) return undefined;
   const reader = new Reader(bytes);

@@ -432,6 +432,12 @@ export function lastReadyIn(storage: Pick<Storage, "durable">): readonly Uint8Ar
   return readRecord(readOwnRecord(storage, READINESS_KEY), "any")?.granted ?? [];
 }
 
+/** The incarnation in which a store was ready in the partitions of `lastReadyIn`. */
+export function lastReadyActorIn(storage: Pick<Storage, "durable">): Actor | undefined {
+  const bytes = readOwnRecord(storage, READINESS_KEY);
+  return bytes?.[0] === RECORD_FORMAT ? new Reader(bytes.subarray(1)).u64() : undefined;
+}
+
 function readRecord(
   bytes: Uint8Array | undefined,
   actor: Actor | "any",

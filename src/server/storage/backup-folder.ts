@@ -11,6 +11,7 @@
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
 import { errorCode } from "./errors.js";
 import { syncDirectory, syncFile } from "./files.js";
 import { type Connection, lockDirectory } from "./open.js";
@@ -31,6 +32,36 @@ export interface NodeBackup {
   readonly bytes: number;
   /** The backups that give the node's rows together, the oldest first. The last one is this backup. */
   readonly chain: readonly ChainLink[];
+  /** Backups of releases up to 0.4.0 lack this. */
+  readonly incarnation?: BackedUpIncarnation | undefined;
+}
+
+/** What tells whether a store was an old copy. The record of its clock has it, and that is in no backup file. */
+export interface BackedUpIncarnation {
+  /** The store's record of its ready partitions is void, because it is from another incarnation or from other files. */
+  readonly isCopy: boolean;
+  /** The bound of the store's stamps. If a peer remembers a higher one, the store was set back. */
+  readonly boundUs: number;
+}
+
+/** What an export needs of the cluster file. The cluster log does not follow the edits of that file. */
+export interface BackedUpFile {
+  readonly carrierAgeMaxMs: number;
+  readonly defaults: BucketConfig;
+  /** The declared buckets, each with the keys that its entry has. */
+  readonly buckets: readonly {
+    readonly name: string;
+    readonly settings: BucketConfig;
+    readonly keys: readonly string[];
+  }[];
+}
+
+export function backedUpFile({ limits, defaults, buckets, writtenKeys }: ClusterConfig): BackedUpFile {
+  return {
+    carrierAgeMaxMs: limits.carrierAgeMaxMs,
+    defaults,
+    buckets: [...buckets].map(([name, settings]) => ({ name, settings, keys: writtenKeys?.get(name) ?? [] })),
+  };
 }
 
 /** The hold on transactions within which a backup opened its snapshots. Backups with the same id fit together. */
@@ -53,6 +84,8 @@ export interface Backup {
   readonly nodes: Readonly<Record<string, NodeBackup>>;
   /** Backups of earlier releases have none. */
   readonly hold?: HoldRecord | undefined;
+  /** Backups of releases up to 0.4.0 lack this. */
+  readonly file?: BackedUpFile | undefined;
 }
 
 const UNFINISHED = "unfinished";
@@ -174,9 +207,9 @@ export class NewBackup {
   }
 
   /** Puts the backup in place. A backup without any node is removed. */
-  finish(format: Backup["format"] = 1, hold?: HoldRecord): Backup {
+  finish(format: Backup["format"] = 1, hold?: HoldRecord, file?: BackedUpFile): Backup {
     const { dir, folder, time, cluster, nodes } = this;
-    const backup: Backup = { format, time, cluster, nodes, hold };
+    const backup: Backup = { format, time, cluster, nodes, hold, file };
     if (Object.keys(nodes).length === 0) {
       rmSync(folder, { recursive: true });
     } else {

@@ -81,11 +81,12 @@ export interface CopyPlan {
  * Writes into a new file what has changed in `store` since earlier backups. `onSnapshot` is called when the snapshot of
  * the store is open, and the copying begins when it returns.
  */
-export function copyChanges(store: string, onSnapshot: () => CopyPlan): CopyCounts {
+export function copyChanges(store: string, onSnapshot: (snapshot: Pick<Storage, "durable">) => CopyPlan): CopyCounts {
   return withReaders([store], ([from]) => {
     // Takes a snapshot, because the node may write meanwhile.
-    new Table(from as Connection).open();
-    return copySnapshot(from as Connection, onSnapshot());
+    const table = new Table(from as Connection);
+    table.open();
+    return copySnapshot(from as Connection, onSnapshot({ durable: (key) => table.get(key) }));
   });
 }
 

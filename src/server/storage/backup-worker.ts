@@ -4,11 +4,17 @@
 import { closeSync, openSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
+import type { Storage } from "../../core/ports.js";
+import { unlessUnusable } from "../../core/replica/damage.js";
+import { readClockRecord } from "../../core/replica/hybrid-clock.js";
+import { lastReadyActorIn } from "../../core/replica/readiness.js";
 import { assert } from "../../util/assert.js";
+import type { BackedUpIncarnation, NodeBackup } from "./backup-folder.js";
 import { type CopyCounts, type CopyPlan, copyChanges, copyState } from "./backup-rows.js";
 import { type JobResult, lowerPriority, type ThreadData, TURN, WAITING } from "./backup-threads.js";
 import { cacheOpenFile } from "./cache-file.js";
 import { errorCode, hasNoRoom, isOutOfRoom } from "./errors.js";
+import { identityOf } from "./files.js";
 
 assert(parentPort !== null, "this file runs as a worker thread of a backup");
 const port = parentPort;
@@ -33,17 +39,28 @@ function restore(): CopyCounts {
   return copyState(plan.files, plan.target);
 }
 
-function backUp(file: string): CopyCounts {
+function incarnationOf(snapshot: Pick<Storage, "durable">, file: string): BackedUpIncarnation {
+  const clock = unlessUnusable(() => readClockRecord(snapshot), undefined);
+  // A restored store has no clock until its node starts.
+  if (clock === undefined) return { isCopy: true, boundUs: 0 };
+  const hasOtherFiles = clock.identity !== undefined && clock.identity !== identityOf(file);
+  return { isCopy: hasOtherFiles || clock.actor !== lastReadyActorIn(snapshot), boundUs: clock.boundUs };
+}
+
+function backUp(file: string): CopyCounts & Pick<NodeBackup, "incarnation"> {
   let descriptor: number | undefined;
+  let incarnation: BackedUpIncarnation | undefined;
   try {
-    return copyChanges(file, () => {
+    const counts = copyChanges(file, (snapshot) => {
       waitWhile(TURN.open);
+      incarnation = incarnationOf(snapshot, file);
       const plan = receivePlan();
       lowerPriority();
       descriptor = openSync(file, "r");
       cacheOpenFile(descriptor);
       return plan;
     });
+    return { ...counts, incarnation };
   } finally {
     // Closing a file releases all locks that this process has on it, so this must wait for the end of the snapshot.
     if (descriptor !== undefined) closeSync(descriptor);

@@ -4,6 +4,7 @@ import type { DirectedMutant } from "./mutant.js";
 const PART = "server/storage/merged-backup/part.js";
 const ROWS = "server/storage/merged-backup/merged-rows.js";
 const COVERAGE = "server/storage/merged-backup/coverage.js";
+const DOUBTS = "server/storage/merged-backup/doubts.js";
 const TESTS = "cli/export-backup.test";
 
 export const BACKUP_EXPORT_MUTANTS: readonly DirectedMutant[] = [
@@ -36,6 +37,18 @@ export const BACKUP_EXPORT_MUTANTS: readonly DirectedMutant[] = [
     defect: "the old backup of a former owner brings deleted values back",
     edits: [{ file: COVERAGE, find: "takesWrites(part.node, this.topology)", replace: "true" }],
     killedBy: [TESTS, "former owner"],
+  },
+  {
+    name: "export-trusts-old-copy",
+    defect: "a restored store brings back values whose tombstones are collected",
+    edits: [{ file: COVERAGE, find: "each.wasCopy(this.members)", replace: "false" }],
+    killedBy: [TESTS, "ready owners decide"],
+  },
+  {
+    name: "export-lets-one-owner-decide",
+    defect: "an acknowledged write that only stale stores have is lost",
+    edits: [{ file: DOUBTS, find: "group.length - quorum + 1", replace: "1" }],
+    killedBy: [TESTS, "too few owners"],
   },
   {
     name: "export-ignores-damage",

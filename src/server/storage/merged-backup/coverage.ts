@@ -5,6 +5,7 @@
  * may have values whose tombstones the others have collected since.
  */
 import type { ClusterState } from "../../../core/cluster-log/state.js";
+import { DEFAULT_LIMITS } from "../../../core/config/limits.js";
 import type { NodeId } from "../../../core/ports.js";
 import { type Layout, ownersIn } from "../../../core/ring/layout.js";
 import { firstTopology, layoutForReads, PHASES, type Topology } from "../../../core/ring/topology.js";
@@ -19,6 +20,8 @@ export interface Cover {
   readonly whole: readonly OpenPart[];
   /** The parts whose rows are merged. An owner that was rebuilding is among them, since it took writes. */
   readonly merged: readonly OpenPart[];
+  /** The parts among `whole` whose stores were no old copies. */
+  readonly ready: readonly OpenPart[];
 }
 
 export class Coverage {
@@ -26,7 +29,12 @@ export class Coverage {
   readonly partitions: number;
   /** The parts of the nodes that were members. */
   readonly members: readonly OpenPart[];
+  /** The layout by which the cluster answered reads. */
+  readonly layout: Layout;
+  /** The least time for which the cluster kept its tombstones. */
+  readonly carrierAgeMaxMs: number;
   private readonly topology: Topology;
+  private readonly copies: readonly OpenPart[];
 
   constructor(private readonly all: readonly OpenPart[]) {
     const parts = all.map(({ part }) => part);
@@ -41,6 +49,10 @@ export class Coverage {
     this.members = all.filter(
       ({ part }) => ids.includes(part.node) && !(state !== undefined && isRefused(part, state)),
     );
+    this.layout = layoutForReads(topology);
+    this.copies = this.members.filter((each) => each.wasCopy(this.members));
+    const agesMs = this.members.flatMap(({ file }) => file?.carrierAgeMaxMs ?? []);
+    this.carrierAgeMaxMs = agesMs.length === 0 ? DEFAULT_LIMITS.carrierAgeMaxMs : Math.min(...agesMs);
   }
 
   of(placement: number, partition: number): Cover {
@@ -53,9 +65,10 @@ export class Coverage {
     );
     const whole = current.filter((each) => each.wasReady(placement, partition));
     const merged = current.filter((each) => whole.includes(each) || owns(each.part.node, each.part.layout));
-    const owners = ownersIn(layoutForReads(this.topology), placement, partition);
+    const owners = ownersIn(this.layout, placement, partition);
+    const ready = whole.filter((each) => !this.copies.includes(each));
     // Whoever insists on a partition that is not covered gets all that is left of it.
-    return { owners, whole, merged: whole.length === 0 ? this.all : merged };
+    return { owners, whole, ready, merged: whole.length === 0 ? this.all : merged };
   }
 }
 

@@ -2,12 +2,13 @@
  * The rows of a bucket as a cluster would have them after a restore: the copies in all parts of a backup are merged,
  * cleared cells are left out, and committed transactions are completed. Only a slice of each file is in memory.
  *
+ * Old rows of stale parts count only if the other owners cannot decide about them: see doubts.ts.
+ *
  * Of an agreed cell, the state with the highest ballot counts, even if only one owner has accepted it. A proposer that
  * hears all owners chooses the same.
  */
 
 import { written } from "../../../core/agreement/agreed-rules.js";
-import { DEFAULT_LIMITS } from "../../../core/config/limits.js";
 import { type Agreed, agreed } from "../../../core/crdt/agreed.js";
 import { ClearMark } from "../../../core/crdt/clear-mark.js";
 import type { Lattice } from "../../../core/crdt/lattice.js";
@@ -27,14 +28,28 @@ import {
 } from "../../../core/replica/rows.js";
 import { isForgotten, publicNameOf } from "../../../core/ring/generations.js";
 import { compareBytes, equalBytes, NO_BYTES } from "../../../util/bytes.js";
-import { msOfTime } from "../backup-folder.js";
 import type { BackedUpBucket } from "./bucket.js";
 import type { Coverage } from "./coverage.js";
+import { Doubts } from "./doubts.js";
 import type { Copy, OpenPart, Span } from "./part.js";
 
 export interface MergedRow<State = unknown> {
   readonly row: Uint8Array;
   readonly state: State;
+  /** The stale parts that have added to the state, because too few others could tell whether that was deleted. */
+  readonly unconfirmed?: readonly OpenPart[] | undefined;
+}
+
+/** The copies of some rows in their order, and the part that had them as a replica. Hints have no such part. */
+interface Sequence {
+  readonly rest: Iterator<Copy, undefined>;
+  readonly owner?: OpenPart | undefined;
+}
+
+/** One encoded state of a row, and the `owner` of each sequence that has it. */
+interface Held {
+  readonly state: Uint8Array;
+  readonly owners: (OpenPart | undefined)[];
 }
 
 export class MergedRows {
@@ -49,7 +64,7 @@ export class MergedRows {
     private readonly bucket: BackedUpBucket,
     private readonly onLoss: (sentence: string) => void,
   ) {
-    this.timeMs = Math.max(0, ...coverage.members.map(({ part }) => msOfTime(part.time)));
+    this.timeMs = Math.max(0, ...coverage.members.map(({ timeMs }) => timeMs));
   }
 
   /** The rows with `from` <= row < `to`, which lie in one partition. */
@@ -61,7 +76,7 @@ export class MergedRows {
       const { row, state } = merged;
       if (state instanceof ClearMark) mark = merged;
       else if (isPageRow(row) || this.isCleared(merged, mark)) continue;
-      else yield lattice.tag === agreed.tag ? { row, state: this.resolved(state) } : merged;
+      else yield lattice.tag === agreed.tag ? { ...merged, state: this.resolved(state) } : merged;
     }
   }
 
@@ -103,7 +118,9 @@ export class MergedRows {
 
   private *merge<State>(span: Span, lattice: Lattice<State>): Generator<MergedRow<State>> {
     const partition = partitionOfRow(span.from, this.coverage.partitions);
-    const { whole, merged } = this.coverage.of(placementOfRow(span.from), partition);
+    const cover = this.coverage.of(placementOfRow(span.from), partition);
+    const { whole, merged } = cover;
+    const doubts = new Doubts(this.coverage, cover, this.timeMs);
     const sound = new Set(whole);
     const noteDamage = (part: OpenPart) =>
       this.damaged.set(part, (this.damaged.get(part) ?? new Set<number>()).add(partition));
@@ -114,31 +131,56 @@ export class MergedRows {
       this.onLoss(`partition ${partition} is damaged in each backup that has it (${nodes.join(", ")})`);
     };
     // Nodes drop older hints too, because the tombstones of their values may have been collected.
-    const sinceMs = this.timeMs - DEFAULT_LIMITS.hintAgeMsMax;
-    const sequences = [
-      ...merged.flatMap((part) => part.ownCopies(span, () => onDamagedRow(part))),
-      ...this.coverage.members.flatMap((part) => part.hintedCopies(span, sinceMs, () => noteDamage(part))),
+    const sinceMs = this.timeMs - this.coverage.carrierAgeMaxMs;
+    const sequences: Sequence[] = [
+      ...merged.flatMap((owner) => owner.ownCopies(span, () => onDamagedRow(owner)).map((rest) => ({ rest, owner }))),
+      ...this.coverage.members
+        .flatMap((part) => part.hintedCopies(span, sinceMs, () => noteDamage(part)))
+        .map((rest) => ({ rest })),
     ];
     for (const { row, state: copies } of byRow(sequences)) {
-      yield { row, state: copies.map((copy) => lattice.decode(copy)).reduce((a, b) => lattice.merge(a, b)) };
+      const certain: State[] = [];
+      const doubtful: State[] = [];
+      const holders = new Set<OpenPart>();
+      for (const { state: bytes, owners } of copies) {
+        const state = lattice.decode(bytes);
+        const stale = owners.filter((part) => part !== undefined && doubts.isStale(part)) as OpenPart[];
+        if (stale.length < owners.length || !doubts.isOld(lattice.lastStamp(state))) certain.push(state);
+        else if (!stale.every((part) => doubts.doOthersDecide(part, sound))) {
+          // A state that all owners have is what a restored cluster would have too.
+          (doubts.areAllOwners(stale) ? certain : doubtful).push(state);
+          for (const part of stale) holders.add(part);
+        }
+      }
+      if (certain.length + doubtful.length === 0) continue;
+      const join = (states: State[]) => states.reduce((a, b) => lattice.merge(a, b));
+      const state = join([...certain, ...doubtful]);
+      const isConfirmed =
+        doubtful.length === 0 ||
+        (certain.length > 0 && equalBytes(lattice.encode(join(certain)), lattice.encode(state)));
+      yield { row, state, unconfirmed: isConfirmed ? undefined : [...holders] };
     }
   }
 }
 
 /** Each row of some ordered sequences, with its different states. */
-function* byRow(sequences: readonly Iterator<Copy, undefined>[]): Generator<MergedRow<Uint8Array[]>> {
-  const cursors = sequences.map((rest) => ({ rest, head: rest.next().value })).filter(({ head }) => head !== undefined);
+function* byRow(sequences: readonly Sequence[]): Generator<MergedRow<Held[]>> {
+  const cursors = sequences
+    .map(({ rest, owner }) => ({ rest, owner, head: rest.next().value }))
+    .filter(({ head }) => head !== undefined);
   for (;;) {
     let row: Uint8Array | undefined;
     for (const { head } of cursors) {
       if (head !== undefined && (row === undefined || compareBytes(head.row, row) < 0)) row = head.row;
     }
     if (row === undefined) return;
-    const states: Uint8Array[] = [];
+    const states: Held[] = [];
     for (const cursor of cursors) {
-      const { head } = cursor;
+      const { head, owner } = cursor;
       if (head === undefined || !equalBytes(head.row, row)) continue;
-      if (!states.some((state) => equalBytes(state, head.state))) states.push(head.state);
+      const same = states.find(({ state }) => equalBytes(state, head.state));
+      if (same === undefined) states.push({ state: head.state, owners: [owner] });
+      else same.owners.push(owner);
       cursor.head = cursor.rest.next().value;
     }
     yield { row, state: states };

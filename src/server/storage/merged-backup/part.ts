@@ -2,20 +2,36 @@
  * The backup of one node, opened to read states from it. A state may lie in three places: in a row, in a record of
  * agreement, which has an acknowledged change before any row has it, and in a hint, which alone has a write at ANY.
  */
+import type { Actor } from "../../../core/crdt/stamp.js";
+import {
+  FORMER_BOUND_US,
+  type IncarnationHistory,
+  incarnationsIn,
+} from "../../../core/membership/peer-incarnations.js";
+import { INCARNATIONS_KEY } from "../../../core/node/wiring.js";
 import { type NodeId, StorageDamage } from "../../../core/ports.js";
 import { acceptedStateIn, agreementKeyOf, rowOfAgreementKey } from "../../../core/replica/acceptor.js";
 import { hintKey, hintOfRecord, partsOfHintKey } from "../../../core/replica/hint-index.js";
-import { lastReadyIn } from "../../../core/replica/readiness.js";
+import { lastReadyActorIn, lastReadyIn } from "../../../core/replica/readiness.js";
 import {
   ALL_ROWS,
   bucketOfRow,
   isSoundRecord,
   positionAfter,
+  readOwnRecord,
   SPACE,
   stateOfRecord,
 } from "../../../core/replica/rows.js";
 import { type StoredBucket, storedBuckets } from "../../../core/replica/stored-buckets.js";
 import { hasBit, NO_BYTES } from "../../../util/bytes.js";
+import {
+  type BackedUpFile,
+  type BackedUpIncarnation,
+  type Backup,
+  filesOf,
+  msOfTime,
+  type NodeBackup,
+} from "../backup-folder.js";
 import { type Part, readPart } from "../backup-parts.js";
 import { OpenChain, withBackup } from "../backup-rows.js";
 
@@ -48,13 +64,28 @@ const AGREEMENTS: Place = {
 
 export class OpenPart {
   readonly part: Part;
+  readonly timeMs: number;
+  readonly file: BackedUpFile | undefined;
+  /** Whether the store had damaged records, which the backup has left out. */
+  readonly lacksRecords: boolean;
   readonly buckets: readonly StoredBucket[];
   private readonly names: ReadonlySet<string>;
   private readonly ready: readonly Uint8Array[];
   private readonly chain: OpenChain;
   private readonly hintTargets: NodeId[] = [];
+  private readonly readyActor: Actor | undefined;
+  private readonly peers: ReadonlyMap<NodeId, IncarnationHistory>;
+  private readonly incarnation: BackedUpIncarnation | undefined;
 
-  constructor(node: NodeId, time: string, files: readonly string[]) {
+  constructor(dir: string, node: NodeId, { time, nodes, file }: Backup) {
+    const backup = nodes[node] as NodeBackup;
+    const files = filesOf(dir, node, backup);
+    this.timeMs = msOfTime(time);
+    this.file = file;
+    this.lacksRecords = backup.damaged > 0;
+    this.incarnation = backup.incarnation;
+    this.readyActor = withBackup(files, lastReadyActorIn);
+    this.peers = incarnationsIn(withBackup(files, (storage) => readOwnRecord(storage, INCARNATIONS_KEY)));
     this.part = readPart(node, time, files);
     this.buckets = withBackup(files, storedBuckets);
     this.names = new Set(this.buckets.map(({ bucket }) => bucket));
@@ -70,6 +101,19 @@ export class OpenPart {
 
   wasReady(placement: number, partition: number): boolean {
     return hasBit(this.ready[placement] ?? NO_BYTES, partition);
+  }
+
+  /** Whether the store was an old copy, by its own records or by what one of these parts remembers of it. */
+  wasCopy(others: readonly OpenPart[]): boolean {
+    const { incarnation, readyActor, timeMs } = this;
+    if (incarnation?.isCopy) return true;
+    // Without a bound of its own, a store is recognized only by an incarnation that has ended.
+    const ownUs = incarnation?.boundUs ?? FORMER_BOUND_US - 1;
+    return others.some((other) => {
+      const boundUs = readyActor === undefined ? 0 : (other.peers.get(this.part.node)?.boundOf(readyActor) ?? 0);
+      // A later part may remember what this store did after its backup.
+      return boundUs > ownUs && (other.timeMs <= timeMs || boundUs < timeMs * 1000);
+    });
   }
 
   /** What the node had as a replica. Each sequence is in the order of the rows. */
