@@ -30,8 +30,8 @@ export interface BatchPut extends BatchRead {
   readonly value: unknown;
   /** The content type to store. */
   readonly contentType?: string | undefined;
-  /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. */
-  readonly ttl?: string | number | undefined;
+  /** The value expires after this time: `60s`, `12h`, or a number of milliseconds. With `none` it never does. */
+  readonly ttl?: "none" | (string & {}) | number | undefined;
   /** The `context` of an earlier answer: this write replaces or removes what that answer has seen. */
   readonly context?: string | undefined;
   /** Makes this write idempotent, as for `put`: it counts once, however often it is sent. */

@@ -6,6 +6,7 @@ import { checkedTimeout } from "./arguments.js";
 import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
 import { MurmurError, promised } from "./errors.js";
+import { lackOfRelease } from "./new-in-writes.js";
 import { begin, type Call, type CallBounds } from "./operation.js";
 import { type AttemptFailure, isTransient } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
@@ -53,8 +54,10 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
         isForFeed: call.isForFeed,
       };
     };
-    const take: Call["take"] = ({ status, body }, from, isUnknown) => {
+    const take: Call["take"] = (answered, from, isUnknown) => {
+      const { status, body } = answered;
       if (status === 400 && call.hasNewParameter) return refusalOfOldNode(body, from) ?? false;
+      if (status === 400 && isWrite) return writeRefusalOfOldNode(answered, from.url) ?? false;
       const json = status === 200 ? parsedAnswer(body) : undefined;
       if (json === undefined) return false;
       const answer = { json, bytes: body.length, from, isUnknown };
@@ -77,19 +80,12 @@ function refusalOfOldNode(body: Uint8Array, { url: node }: Endpoint): AttemptFai
   return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
 }
 
-/** How nodes before release 0.4.0 refuse what a write can ask for since. */
-const NEW_IN_WRITES = [
-  { feature: "ttl: 'keep'", refusal: /ttl takes a duration .* not "keep"/ },
-  { feature: "ifExists", refusal: /unknown field "ifExists"/ },
-];
-
 /** The same for a write: the node has done nothing, and another one may be upgraded already. */
 export function writeRefusalOfOldNode({ status, body }: HttpAnswer, node: string): AttemptFailure | undefined {
   if (status !== 400) return undefined;
   const { detail: said } = (parsedAnswer(body) ?? {}) as { detail?: unknown };
-  const unknown = NEW_IN_WRITES.find(({ refusal }) => refusal.test(String(said)));
-  if (unknown === undefined) return undefined;
-  const detail = `${node} does not know ${unknown.feature}: it needs release 0.4.0 or later`;
+  const detail = lackOfRelease(node, said);
+  if (detail === undefined) return undefined;
   return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
 }
 

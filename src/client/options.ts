@@ -194,8 +194,8 @@ export interface DeleteOptions extends CellOptions {
 export interface UpdateOptions extends CellOptions {
   /** The content type to store, as for `put`. Without it, `update` keeps the content type that it has read. */
   readonly contentType?: string | undefined;
-  /** The new value expires after this time, as for `put`. With `keep`, it expires when the old one would have. */
-  readonly ttl?: "keep" | (string & {}) | number | undefined;
+  /** The new value expires after this time, or never with `none`. With `keep`, it expires when the old one would have. */
+  readonly ttl?: "keep" | "none" | (string & {}) | number | undefined;
   /** The `token` of a lock. The call rejects with the code `fenced` if the key has seen a higher one. */
   readonly fence?: number | undefined;
 }
@@ -264,8 +264,11 @@ export type Leader = Pick<Lock, "token" | "signal">;
 export interface PutOptions extends DeleteOptions {
   /** The content type to store. A string and bytes are stored as they are, anything else as JSON. */
   readonly contentType?: string | undefined;
-  /** The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. Beside a `version`, also `keep`. */
-  readonly ttl?: string | number | undefined;
+  /**
+   * The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. With `none` it never does, even
+   * if its bucket has a `ttl`. Beside a `version`, also `keep`.
+   */
+  readonly ttl?: "keep" | "none" | (string & {}) | number | undefined;
   /** Write only if the key has no value, or reject with `precondition-failed`. Needs a bucket with `writes: agreed`. */
   readonly ifAbsent?: boolean | undefined;
 }

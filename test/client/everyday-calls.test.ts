@@ -12,6 +12,10 @@ const SETTINGS = `limits: { batchItemsMax: 8 }
 buckets:
   shop: { writes: agreed, indexes: { byPrice: [price] } }
   daily: { writes: agreed, ttl: 24h }
+  daily-rows: { type: row, writes: agreed, ttl: 24h }
+  daily-pages: { ttl: 24h }
+  daily-cells: { type: row, ttl: 24h }
+  daily-carts: { type: siblings, ttl: 24h }
   rows: { type: row, writes: agreed }
   carts: { type: siblings }
   hits: { type: counter }`;
@@ -196,6 +200,32 @@ test("keep gives a new key the ttl of its bucket, and follows the earlier writes
   assert.deepEqual((await daily.getMany([..."abcde"])).map(hoursLeft), [24, 24, 2, 24, 1]);
 });
 
+test("a value that is written with the ttl none never expires, whatever the ttl of its bucket", async () => {
+  const sorts = { "daily-pages": undefined, "daily-carts": undefined, "daily-cells": "s", "daily-rows": "s" };
+  for (const [bucket, sort] of Object.entries({ ...sorts, daily: undefined })) {
+    const keys = db.bucket(bucket);
+    const options = { sort, ttl: "none" };
+    const writes = (key: string) => [{ bucket, key, value: 1, ...options }];
+    const ways: Record<string, (key: string) => Promise<unknown>> = {
+      put: (key) => keys.put(key, 1, options),
+      batch: (key) => db.batch({ writes: [...writes(key), { bucket, key: "beside", sort, value: 1 }] }),
+      ...(["daily", "daily-rows"].includes(bucket) && {
+        create: (key) => keys.create(key, 1, options),
+        compareAndSet: (key) => keys.compareAndSet(key, 1, { ...options, version: undefined }),
+        update: (key) => keys.put(key, 0, { sort }).then(() => keys.update(key, () => 1, options)),
+        transact: (key) => db.transact({ writes: writes(key) }),
+        transaction: (key) => db.transaction((tx) => tx.put(bucket, key, 1, options)),
+      }),
+    };
+    for (const [key, write] of Object.entries(ways)) {
+      await write(key);
+      const { value, expiresAt } = await keys.get(key, { sort });
+      assert.deepEqual([value, expiresAt], [1, undefined], `${bucket} ${key}`);
+    }
+    assert.equal(hoursLeft(await keys.get("beside", { sort })), 24, bucket);
+  }
+});
+
 test("keep is refused where it cannot be followed", async () => {
   const write = { bucket: "shop", key: "a", value: 1, ttl: "keep" };
   await assert.rejects(shop.put("a", 1, { ttl: "keep" }), /keep needs the version/);
@@ -237,6 +267,18 @@ test("a node that does not know keep is passed over", async (context) => {
   await put();
   refusals = Number.POSITIVE_INFINITY;
   await assert.rejects(put(), { code: "unavailable", mayHaveApplied: false, message: /needs release 0\.4\.0/ });
+});
+
+test("no kind of write gets the ttl of its bucket at nodes that do not know none", async (context) => {
+  const cluster = await FakeCluster.start(2);
+  const client = new MurmurClient({ nodes: cluster.urls, timeoutMs: LONG_MS });
+  context.after(() => client.close().then(() => cluster.stop()));
+  const detail = 'writes[0].ttl takes a duration such as 60s or 12h, not "none"';
+  for (const fake of cluster.nodes) fake.instead = (_, response) => problem(response, 400, "bad-request", { detail });
+  const writes = [{ bucket: "shop", key: "a", value: 1, ttl: "none" }];
+  const refusal = { code: "unavailable", mayHaveApplied: false, message: /ttl: 'none': it needs release 0\.5\.0/ };
+  await assert.rejects(client.bucket("shop").put("a", 1, { ttl: "none" }), refusal);
+  await assert.rejects(client.batch({ writes }), refusal);
 });
 
 test("entries retries a read that has failed, and leaves out a key that has gone since it was listed", async (context) => {

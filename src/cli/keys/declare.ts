@@ -123,7 +123,10 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
     .option("--file <file>", "store the bytes of this file")
     .option("--content-type <type>", CONTENT_TYPE)
     .addOption(AS_JSON())
-    .option("--ttl <duration>", "delete the value after this time, such as 60s or 2h")
+    .option(
+      "--ttl <duration>",
+      "delete the value after this time, such as 60s or 2h; none: never (default: the bucket's)",
+    )
     .option("--stamp <microseconds>", "the timestamp of the write, in a bucket with clientStamps: true")
     .addOption(
       new Option("--if-absent", "only if the key has no value, in a bucket with writes: agreed").conflicts("ifVersion"),

@@ -6,6 +6,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
+import { lackOfRelease } from "../../client/new-in-writes.js";
 import { bareVersion } from "../../util/etag.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
@@ -16,6 +17,7 @@ import {
   type Cluster,
   type ClusterOptions,
   type ClusterResponse,
+  failureOf,
   jsonOf,
   openCluster,
   problemFailure,
@@ -217,10 +219,17 @@ export async function reportWrite(
   if (options.trace) traceHeader(title, answer);
   const context = answer.header("murmur-context");
   if (answer.status === 412) throw conditionFailure(answer, title, context);
-  if (answer.status >= 300) throw problemFailure(answer);
+  if (answer.status >= 300) throw writeFailure(answer);
   if (options.json) printJson({ ok: true, context, node: answer.url });
   else say((await showsContext()) ? `${sentence}\ncontext: ${context}` : sentence);
   return EXIT.ok;
+}
+
+function writeFailure(answer: ClusterResponse): CommandFailure {
+  const failure = problemFailure(answer);
+  const detail = lackOfRelease(answer.url, failure.message);
+  if (detail === undefined) return failure;
+  return failureOf({ code: "unavailable", detail, mayHaveApplied: false });
 }
 
 /**

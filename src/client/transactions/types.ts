@@ -36,10 +36,10 @@ export interface TransactionPutOptions extends TransactionDeleteOptions {
   /** The content type to store, as for `put`. */
   readonly contentType?: string | undefined;
   /**
-   * The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. With `keep`, it expires when the
-   * old one would have; in `transact` that needs a `version`.
+   * The value expires after this time: `60s`, `1.5h`, `30d`, or a number of milliseconds. With `none` it never does. With
+   * `keep`, it expires when the old one would have; in `transact` that needs a `version`.
    */
-  readonly ttl?: "keep" | (string & {}) | number | undefined;
+  readonly ttl?: "keep" | "none" | (string & {}) | number | undefined;
 }
 
 /** A put among the `writes` of `transact`. */

@@ -4,6 +4,7 @@
  * An unknown parameter is refused by name: a misspelt `timeout` that is silently ignored would be found in production,
  * at night.
  */
+import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import type { BucketConfig, Hedge, Replication } from "../../core/config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../../core/config/hedge-policy.js";
 import { LEVEL_NAMES, type Level, type Limits, READ_LEVEL_NAMES } from "../../core/config/limits.js";
@@ -75,6 +76,7 @@ export interface KeyQuery {
   readRepair: boolean;
   /** Whether the bucket's merge function is applied. With `merge=never`, siblings are answered as they are. */
   merge: boolean;
+  /** Undefined if the value never expires: with `ttl=none`, or if neither the write nor its bucket has a ttl. */
   ttlMs: number | undefined;
   /** With `ttl=keep`, the new value expires when the old one would have. */
   keepsExpiry: boolean;
@@ -349,9 +351,13 @@ export function timeoutMsOf(text: string, { requestDeadlineMsMax }: Limits): num
 function takeTtl(query: KeyQuery, value: string, { isAgreed }: BucketConfig, limits: Limits): Problem | undefined {
   query.keepsExpiry = value === "keep";
   if (query.keepsExpiry) return isAgreed ? undefined : new Problem("type-mismatch", `ttl: keep ${ONLY_AGREED}`);
+  if (value === NO_TTL) {
+    query.ttlMs = undefined;
+    return undefined;
+  }
   const ttlMs = parseDurationMs(value);
   if (ttlMs === undefined || ttlMs === 0) {
-    return badRequest(`ttl takes a duration such as 60s or 12h, not ${quoted(value)}`);
+    return badRequest(`ttl takes a duration such as 60s or 12h, or ${NO_TTL}, not ${quoted(value)}`);
   }
   if (ttlMs > limits.ttlMsMax) return badRequest(`ttl is at most ${limits.ttlMsMax}ms (ttlMsMax)`);
   query.ttlMs = ttlMs;

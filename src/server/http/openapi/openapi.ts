@@ -104,7 +104,7 @@ const PARAMETER_SCHEMAS: Readonly<Record<string, Json>> = {
   r: LEVEL_SCHEMA,
   w: LEVEL_SCHEMA,
   timeout: DURATION_SCHEMA,
-  ttl: { ...DURATION_SCHEMA, pattern: `^keep$|${DURATION_SCHEMA.pattern}` },
+  ttl: { ...DURATION_SCHEMA, pattern: `^keep$|^none$|${DURATION_SCHEMA.pattern}` },
   stamp: COUNT_SCHEMA,
   repeated: DURATION_SCHEMA,
   fence: COUNT_SCHEMA,
@@ -134,7 +134,7 @@ const PARAMETER_TEXTS: Readonly<Record<string, string>> = {
   r: `How many replicas must answer: ${READ_LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`r\` is the same.`,
   w: `How many replicas must have the write on disk: ${LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`w\` is the same.`,
   timeout: "How long the request may take.",
-  ttl: "After how long the value expires. keep: when the version in If-Match would have.",
+  ttl: "After how long the value expires. Default: the ttl of the bucket. none: never. keep: when the version in If-Match would have.",
   stamp: "The client's own timestamp, in microseconds since 1970. Only for buckets with clientStamps: true.",
   repeated:
     "How long after the first attempt of this write, which was not answered, it is sent again. It needs Murmur-Began, and is for registers: others take an Idempotency-Key.",

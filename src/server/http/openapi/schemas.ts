@@ -249,7 +249,7 @@ export function writeFields(limits: Limits): Json {
       type: "string",
       description: "An idempotency key that the client chooses for this write, so that a retry counts once.",
     },
-    ttl: { type: "string" },
+    ttl: { type: "string", description: "As the query parameter of a key: a duration, or none for no expiry." },
     stamp: { type: "integer", minimum: 1, description: "As the query parameter of a key." },
     delete: { type: ["boolean", "null"], description: "true: delete the key. Not allowed beside a value or an op." },
     ifAbsent: { type: ["boolean", "null"], description: "true: only if the key has no value. In agreed buckets." },
