@@ -15,6 +15,7 @@ let node: FakeNode;
 
 before(async () => {
   node = await FakeNode.start();
+  node.buckets = [{ bucket: "carts", type: "siblings" }];
 });
 after(() => node.stop());
 beforeEach(() => {

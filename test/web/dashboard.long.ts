@@ -32,7 +32,7 @@ async function startScene(context: TestContext): Promise<Scene> {
     {
       buckets: {
         users: { type: "register" },
-        carts: { type: "siblings" },
+        carts: { type: "siblings", ttl: "5h" },
         visits: { type: "counter" },
         tags: { type: "set" },
         profiles: { type: "map" },
@@ -350,12 +350,13 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   async "a value that joins siblings lasts as the longest, and a change without an answer is not called failed"(scene) {
     const { page, db, go, sees, press, assertQuiet } = scene;
     const carts = db.bucket("carts");
-    for (const [key, ttls] of Object.entries({ mia: ["1h", "3h", "2h"], ben: ["1h", undefined, "2h"] })) {
+    for (const [key, ttls] of Object.entries({ mia: ["1h", "3h", "2h"], ben: ["1h", "none", "2h"] })) {
       for (const [index, ttl] of ttls.entries()) await carts.put(key, [index], { ttl, consistency: "ALL" });
       await go("keys", "carts", key);
       await sees(/3 values.*expires in 60 min/s);
       await save(scene, "Write a value", "[0, 1, 2]");
       await sees(key === "mia" ? /json, \d+ \w+, expires in 3 h/ : /json, \d+ \w+(?![\w,])/);
+      assert.equal((await carts.get(key, { consistency: "ALL" })).expiresAt === undefined, key === "ben");
     }
     await go("keys", "visits", "home");
     await press("Change");

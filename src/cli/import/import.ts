@@ -12,6 +12,7 @@ import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { existsSync } from "node:fs";
 import { JsonOp, KEY64 } from "../../client/batch.js";
+import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { checkBucket, countOf } from "../arguments.js";
@@ -19,11 +20,13 @@ import { bucketSettingsIn } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
 import { atLeastQuorum } from "../connection/default-level.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
+import { msUntil } from "../expiry.js";
 import type { Write } from "../export/exported.js";
 import { inOneLine } from "../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson, say, shown, span } from "../output/terminal.js";
 import { type Batch, type BatchPlan, batchesOf, idOf, type Rejected } from "./batches.js";
 import { parseTypes } from "./column-types.js";
+import { checkedForOldNodes, neverExpires } from "./lasting-values.js";
 import {
   type Checkpoint,
   expectCheckpointOrNothing,
@@ -44,6 +47,8 @@ import { sortedBatchesOf, windowFor } from "./windows.js";
 
 interface ImportPlan extends BatchPlan {
   readonly bucket: string;
+  /** Whether the bucket has a `ttl`. */
+  readonly hasTtl: boolean;
   /** `FILE:` and, in an array, `item`: the beginning of a message about a record. */
   readonly where: string;
   /** How many records may be under way. */
@@ -161,7 +166,7 @@ class ImportRun {
     }
     for (const id of batch.writes.keys()) this.keysUnderWay.add(id);
     this.recordsUnderWay += batch.records;
-    const items = writes.map(({ write, idempotencyKey }) => itemOf(this.plan.bucket, write, idempotencyKey));
+    const items = writes.map(({ write, idempotencyKey }) => itemOf(this.plan, write, idempotencyKey));
     const sent = (items.length === 0 ? Promise.resolve([]) : this.sender.store(items))
       .then((refusals) => {
         const refused = refusals.flatMap((reason, index) =>
@@ -189,11 +194,15 @@ class ImportRun {
 }
 
 /** A write of a batch. Values are bytes and changes are JSON text, so that their numbers keep their digits. */
-function itemOf(bucket: string, { key, key64, sort, content }: Write, idempotencyKey: string | undefined): Item {
+function itemOf(
+  { bucket, hasTtl }: ImportPlan,
+  { key, key64, sort, content }: Write,
+  idempotencyKey: string | undefined,
+): Item {
   if ("op" in content) return { bucket, key, sort, idempotencyKey, op: new JsonOp(content.op) as object };
   const { value, contentType, expiresAt } = content;
-  // A value that has expired since the export expires at once.
-  const ttl = expiresAt === undefined ? undefined : Math.max(1, Date.parse(expiresAt) - Date.now());
+  const lasting = hasTtl && neverExpires(content) ? NO_TTL : undefined;
+  const ttl = expiresAt === undefined ? lasting : msUntil(expiresAt);
   return { bucket, key, [KEY64]: key64, sort, idempotencyKey, value, contentType, ttl };
 }
 
@@ -239,10 +248,13 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const found = options.resume && statePath !== undefined ? loadCheckpoint(statePath, identity) : undefined;
   const source = await openSource(file, options.encoding);
   const reading = recordOptions(options, status);
-  const { indexes = [] } = bucketSettingsIn(status, options.bucket);
+  const { indexes = [], ttlMs } = bucketSettingsIn(status, options.bucket);
   const reopen = canBeReadTwice(file) ? () => openSource(file, options.encoding) : undefined;
   const { typed, notices } = await surveyColumns(source, reading, { types, indexes, reopen });
-  const { form, unit, records } = recordsOf(source, { ...reading, typed });
+  const { form, unit, records: read } = recordsOf(source, { ...reading, typed });
+  const hasTtl = ttlMs !== undefined;
+  const readAgain = reopen && (async () => recordsOf(await reopen(), { ...reading, typed }).records);
+  const records = hasTtl ? await checkedForOldNodes(read, readAgain, cluster, options.bucket) : read;
   say(`${source.name}: ${form}`);
   for (const notice of notices) say(notice);
   if (!options.resume && statePath !== undefined && existsSync(statePath)) {
@@ -253,6 +265,7 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const recordsMax = found?.batch ?? Math.min(BATCH_RECORDS, concurrency);
   const plan = {
     bucket: options.bucket,
+    hasTtl,
     type: typeOf(status, options.bucket).type,
     where: `${source.name}:${unit === "line" ? "" : ` ${unit} `}`,
     concurrency,

@@ -5,10 +5,17 @@
  * So it supersedes only what was printed: a value that another client writes in the meantime
  * stays as a sibling. The numbers of siblings may have changed since the user saw them. With
  * the `--context` of that time, `--pick` is refused unless the siblings are still the same.
+ *
+ * A picked sibling keeps its expiry, or its lack of one. Another value lasts as long as the sibling that would have
+ * lasted longest, as a merged value does.
  */
 
+import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { keyPath } from "../../util/network.js";
+import { fetchBucketSettings } from "../connection/bucket-names.js";
+import type { Cluster } from "../connection/cluster.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
+import { msUntil } from "../expiry.js";
 import { invocation } from "../invocation.js";
 import { wordFor } from "../output/one-line.js";
 import { commandLine, printJson, say } from "../output/terminal.js";
@@ -49,10 +56,11 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   }
   const chosen = chosenValue(siblings, options);
   if (chosen === undefined) return undecided(bucket, key, envelope, options);
+  const ttl = await ttlFor(cluster, bucket, chosen);
   const answer = await cluster.ask({
     method: "PUT",
     path: keyPath(bucket, key),
-    query: { w: options.consistency, timeout: options.timeout, sort: options.sort },
+    query: { w: options.consistency, timeout: options.timeout, sort: options.sort, ttl },
     headers: {
       "Content-Type": chosen.contentType,
       ...changeHeaders({ ...options, context: options.context ?? envelope.context }),
@@ -63,6 +71,13 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   const replaced = isOlder ? "only what that context covers" : `${siblings.length} siblings`;
   const sentence = `${name}: ${chosen.what} replaces ${replaced}; values written in the meantime are kept`;
   return reportWrite(answer, `resolve ${name}`, sentence, options, () => true);
+}
+
+/** Nodes before release 0.5.0 refuse `none`, so it is left out where the bucket is known to have no ttl. */
+async function ttlFor(cluster: Cluster, bucket: string, { expiresAt }: ChosenValue): Promise<string | undefined> {
+  if (expiresAt !== undefined) return `${msUntil(expiresAt)}ms`;
+  const settings = await fetchBucketSettings(cluster, bucket).catch(() => undefined);
+  return settings !== undefined && settings.ttlMs === undefined ? undefined : NO_TTL;
 }
 
 function checkOptions({ pick, value, contentType }: ResolveOptions): void {
@@ -103,6 +118,7 @@ interface ChosenValue {
   readonly what: string;
   readonly contentType: string;
   readonly value: Buffer;
+  readonly expiresAt: string | undefined;
 }
 
 /** The value of `--value` or `--pick`; undefined without these options. */
@@ -113,10 +129,13 @@ function chosenValue(
   if (value !== undefined) {
     const bytes = Buffer.from(value, "utf8");
     const type = headerValue("--content-type", contentType ?? contentTypeOf(bytes, asJson));
-    return { what: `a value of ${bytes.length} bytes`, contentType: type, value: bytes };
+    // Sorting puts undefined last.
+    const expiries = siblings.map(({ expiresAt }) => expiresAt).sort();
+    return { what: `a value of ${bytes.length} bytes`, contentType: type, value: bytes, expiresAt: expiries.at(-1) };
   }
   if (pick === undefined) return undefined;
   const picked = siblings[Number(pick) - 1];
   if (picked === undefined) throw usage(`--pick: expected 1 to ${siblings.length}, found ${pick}`);
-  return { what: `sibling ${pick}`, contentType: picked.contentType, value: Buffer.from(picked.value, "base64") };
+  const bytes = Buffer.from(picked.value, "base64");
+  return { what: `sibling ${pick}`, contentType: picked.contentType, value: bytes, expiresAt: picked.expiresAt };
 }

@@ -15,6 +15,7 @@ export interface Sibling {
   readonly contentType: string;
   /** The value in base64. */
   readonly value: string;
+  readonly expiresAt?: string;
 }
 
 export function printSiblings(siblings: readonly Sibling[]): void {

@@ -62,9 +62,10 @@ export function KeyValue(props: KeyValueProps): VNode {
     else show();
     onChanged(outcome);
   };
-  // A value that would have expired must not become one that stays.
+  // A value that would have expired must not become one that stays, and one that stays must not get the bucket's ttl.
+  const lasting = first !== undefined && settings.ttlMs !== undefined ? "none" : undefined;
   const put = ({ contentType, value, expiresAt }: Expiring, isForced = false) => {
-    const ttl = expiresAt && `${Math.max(1, Math.round(Date.parse(expiresAt) - nowMs))}ms`;
+    const ttl = expiresAt ? `${Math.max(1, Math.round(Date.parse(expiresAt) - nowMs))}ms` : lasting;
     return change({ fields: { contentType, value, ttl }, isForced });
   };
   const mayForce = timesOutdated >= OUTDATED_MAX;

@@ -40,6 +40,7 @@ async function startOld(context: TestContext, release: Release) {
     ...bucketsOf("old", hasAgreement, 3),
     ...bucketsOf("ours", hasAgreement, 3),
     ...bucketsOf("single", hasAgreement, 1),
+    plans: { ttl: "5h" },
     ...(hasAgreement && ({ pairs: { type: "register", writes: "agreed" } } as const)),
   };
   const { cluster, nodes } = await createCluster({ buckets });
@@ -113,6 +114,19 @@ async function assertNoTransactions(nodes: readonly TestNode[]): Promise<void> {
   await Promise.all(nodes.map((node) => assert.rejects(transactAt(node), refusal)));
 }
 
+/** A value that never expires gets into a bucket with a ttl through an upgraded node. The others name their lack. */
+async function assertLastingValues(file: string, upgraded: TestNode, old: TestNode): Promise<void> {
+  const line = JSON.stringify({ bucket: "plans", key: "gold", contentType: "text/plain", value: "1" });
+  const load = (...words: string[]) => murmur(["import", "-", "--bucket", "plans", ...words], line);
+  const exported = async () => (await murmur(["export", "plans", "--node", upgraded.url])).stdout.trim();
+  assert.match((await load("--config", file)).stderr, /upgrade n2, n3 to release 0\.5\.0/);
+  const put = await murmur(["put", "plans", "gold", "1", "--ttl", "none", "--node", old.url]);
+  assert.match(put.stderr, /needs release 0\.5\.0/);
+  assert.equal(await exported(), "");
+  assert.equal((await load("--node", upgraded.url)).code, 0);
+  assert.equal(await exported(), line);
+}
+
 for (const release of RELEASES) {
   describe(`the release ${release.commit}`, { skip: reasonToSkip(release) ?? false }, () => {
     test("its messages are read, and written again with the same bytes", async () => {
@@ -143,6 +157,7 @@ for (const release of RELEASES) {
         for (const program of programs) await program.check();
         await single.round();
         await assertOldOnesNamed(node, nodes, release);
+        if (node.id === "n1") await assertLastingValues(cluster.file, node, nodes[2] as TestNode);
         if (release.hasTransactions) await assertTransactions(nodes, `after ${node.id}`);
         else if (release.hasAgreement && node.id === "n2") await assertNoTransactions(nodes);
         await Promise.all(nodes.map(assertAllUnderstood));

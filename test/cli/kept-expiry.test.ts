@@ -1,0 +1,119 @@
+/** Commands that write a stored value anew keep its expiry, or its lack of one, in buckets that have a ttl. */
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { type OneNode, startOneNode } from "../one-node.js";
+import { RawClient } from "../server/redis/harness.js";
+import { FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
+
+const TYPES = {
+  users: "register",
+  carts: "siblings",
+  timelines: "row",
+  drafts: "row, cells: siblings",
+  accounts: "register, writes: agreed",
+  seats: "row, writes: agreed",
+  exact: "register, writes: agreed",
+};
+const folder = temporaryFolder();
+let node: OneNode;
+
+before(async () => {
+  const buckets = Object.entries(TYPES).map(([name, type]) => `  ${name}: { type: ${type}, ttl: 5h }`);
+  node = await startOneNode(['redis: { rules: [{ keys: "*", bucket: exact }] }', "buckets:", ...buckets].join("\n"));
+});
+after(() => node.stop());
+
+async function run(words: string, input?: string): Promise<string> {
+  const { code, stdout, stderr } = await murmur([...words.split(" "), "--node", node.url], input);
+  assert.equal(code, 0, `${words}: ${stderr}`);
+  return stdout;
+}
+
+async function hoursLeft(bucket: string, key: string, sort?: string): Promise<number | "never" | "missing"> {
+  const { found, expiresAt } = await node.db.bucket(bucket).get(key, { sort });
+  if (!found) return "missing";
+  return expiresAt === undefined ? "never" : Math.round((expiresAt.getTime() - Date.now()) / 3_600_000);
+}
+
+for (const format of ["ndjson", "csv"]) {
+  test(`the values of an export come back with their expiry, or without one: ${format}`, async () => {
+    for (const [bucket, type] of Object.entries(TYPES)) {
+      const sort = type.startsWith("row") ? "s" : undefined;
+      const cell = sort === undefined ? "" : ` --sort ${sort}`;
+      const file = join(folder, `${bucket}.${format}`);
+      await run(`put ${bucket} gold 1 --ttl none${cell}`);
+      await run(`put ${bucket} trial 1 --ttl 2h${cell}`);
+      await run(`export ${bucket} --output ${file}`);
+      for (const key of ["gold", "trial"]) await node.db.bucket(bucket).delete(key, { sort });
+      await run(`import ${file} --bucket ${bucket}`);
+      const hours = [await hoursLeft(bucket, "gold", sort), await hoursLeft(bucket, "trial", sort)];
+      assert.deepEqual(hours, ["never", 2], bucket);
+    }
+  });
+}
+
+test("Redis' keys come back with their expiry, also with a later one than the bucket's", async (context) => {
+  const redis = await RawClient.to(node.port);
+  context.after(() => redis.socket.destroy());
+  await redis.expect(["HSET \xfe a 1", 1], ["PERSIST \xfe", 1], ["SET late 1 EX 90000", "+OK"]);
+  const lines = await run("export exact");
+  await redis.expect(["DEL \xfe late", 2]);
+  await run("import - --bucket exact", lines);
+  await redis.expect(["TTL \xfe", -1], ["TTL late", /^(89\d{3}|90000)$/]);
+});
+
+test("the records of other files, and the lines of get --json, get the ttl of the bucket", async () => {
+  for (const key of ["one", "two", "three"]) await run(`put accounts ${key} 1 --ttl none`);
+  await run(
+    "import - --bucket users",
+    (await run("get accounts one --json")) + (await run("get accounts two three --json")),
+  );
+  await run("import - --bucket users --key id", '{"id":"json"}\n');
+  await run("import - --bucket users --key id", "id,name\ncsv,Ada\n");
+  for (const key of ["one", "two", "json", "csv"]) assert.equal(await hoursLeft("users", key), 5, key);
+});
+
+test("a picked sibling keeps its expiry, and another value lasts as long as the longest", async () => {
+  const cases = [
+    { ttls: ["none", "2h"], pick: "none", hours: "never" },
+    { ttls: ["none", "2h"], pick: "2h", hours: 2 },
+    { ttls: ["2h", "none", "1h"], hours: "never" },
+    { ttls: ["2h", "9h", "1h"], hours: 9 },
+  ];
+  const carts = node.db.bucket("carts");
+  for (const [index, { ttls, pick, hours }] of cases.entries()) {
+    const key = `resolved-${index}`;
+    for (const ttl of ttls) await run(`put carts ${key} ${ttl} --ttl ${ttl}`);
+    const { values } = await carts.get(key);
+    await run(`resolve carts ${key} ${pick === undefined ? "--value x" : `--pick ${values.indexOf(pick) + 1}`}`);
+    assert.deepEqual([(await carts.get(key)).values, await hoursLeft("carts", key)], [[pick ?? "x"], hours], key);
+  }
+});
+
+test("an import that needs none writes nothing through a node of 0.4.0, and other imports go on", async (context) => {
+  const old = await FakeNode.start();
+  context.after(() => old.stop());
+  const buckets = [{ bucket: "daily", type: "register", ttlMs: 86_400_000 }];
+  const status = { self: "n1", version: "0.4.0", buckets, defaults: { type: "register" } };
+  old.instead = ({ path }, response) => path === "/v1/cluster" && reply(response, 200, status);
+  const line = (key: string, expiresAt?: string) =>
+    `${JSON.stringify({ bucket: "plans", key, contentType: "text/plain", expiresAt, value: "1" })}\n`;
+  // These fill more than one batch.
+  const expiring = Array.from({ length: 300 }, (_, index) => line(`k${index}`, "2999-01-01T00:00:00Z")).join("");
+  const file = join(folder, "plans.ndjson");
+  const load = (name: string, text: string, ...words: string[]) => {
+    writeFileSync(file, text);
+    return murmur(["import", name, "--node", old.url, "--bucket", ...words], text);
+  };
+  for (const name of [file, "-"]) {
+    const { code, stderr } = await load(name, expiring + line("gold"), "daily");
+    assert.match(stderr, /would get the ttl of the bucket daily: upgrade n1 to release 0\.5\.0/);
+    assert.deepEqual([code, old.keys.size], [1, 0]);
+  }
+  assert.equal((await load(file, expiring, "daily")).code, 0);
+  assert.equal((await load("-", '{"id":"a"}\n', "daily", "--key", "id")).code, 0);
+  assert.equal((await load(file, line("gold"), "plans")).code, 0);
+  assert.ok(old.asked.every(({ body }) => !body.includes('"none"')));
+});
