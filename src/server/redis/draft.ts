@@ -31,6 +31,11 @@ export class Draft implements Editable {
   answers: readonly EditAnswer[];
   /** The edits that have changed the value. */
   readonly changes: Edit[] = [];
+  /**
+   * Whether the edits have created or replaced the value, so that it gets the `ttl` of its bucket if it is stored without
+   * an expiry. A value that is only changed or moved keeps its lack of one, and so does a new one after PERSIST.
+   */
+  isNew = false;
   private readonly ownAnswers: EditAnswer[] = [];
   /** How many of the edits have looked at the value as it was read, and found nothing to change. */
   private needless = 0;
@@ -97,9 +102,10 @@ export class Draft implements Editable {
   }
 
   /** Takes the value that a script has made. An agreed key is written whole, so the edits need only show a change. */
-  replace(value: Value | undefined): void {
+  replace(value: Value | undefined, isNew: boolean): void {
     this.edit({ kind: "set", text: "", expiresAtMs: undefined, keepsExpiry: false, answersOld: false });
     this.value = value;
+    this.isNew = isNew;
   }
 
   /**
@@ -111,7 +117,10 @@ export class Draft implements Editable {
   }
 
   private apply(edit: Edit): EditAnswer {
+    const isReplacing = this.value === undefined || (edit.kind === "set" && !edit.keepsExpiry);
     const own = applyEdit(this, edit, this.nowMs);
+    if (own.status === "done" && isReplacing) this.isNew = true;
+    else if (edit.kind === "expire" && edit.atMs === undefined) this.isNew = false;
     const isIdle = own.text === "0" && (edit.kind === "delete" || edit.kind === "expire" || edit.kind === "remove");
     if (own.status === "done" && !isIdle) this.changes.push(edit);
     return own;

@@ -177,9 +177,8 @@ export class KeyChanges {
   }
 
   /** The operation that stores a draft in an agreed bucket. `isTight` asks for the form with the fewest bytes. */
-  agreedOp(target: Target, { value: drafted, nowMs }: Draft, isTight = false): Put | Delete {
-    const { ttlMs } = target.settings;
-    const value = drafted && ttlMs ? { ...drafted, expiresAtMs: drafted.expiresAtMs ?? nowMs + ttlMs } : drafted;
+  agreedOp(target: Target, draft: Draft, isTight = false): Put | Delete {
+    const value = valueToStore(target, draft);
     const { valueBytesMax } = this.edge.limits;
     const op = value === undefined ? DELETE : put(this.agreedContent(value, isTight));
     const bytes = op.kind === "put" ? op.value.length : 0;
@@ -206,7 +205,8 @@ export class KeyChanges {
   }
 
   private saveRegister(target: Target, level: Level, draft: Draft, view: View): Promise<unknown> | undefined {
-    const { value, changes, nowMs } = draft;
+    const { changes } = draft;
+    const value = valueToStore(target, draft);
     const {
       context,
       contents: [content],
@@ -214,10 +214,7 @@ export class KeyChanges {
     // A delete is written even if nothing was found: the read may have missed a value.
     const isReplaced = draft.edits.some(({ kind }) => kind === "delete") || changes.some(({ kind }) => kind === "set");
     if (isReplaced) {
-      if (value === undefined) return this.requests.write(target, level, { op: DELETE, context });
-      const { ttlMs } = target.settings;
-      const expiresAtMs = value.expiresAtMs ?? (ttlMs === undefined ? undefined : nowMs + ttlMs);
-      return this.requests.write(target, level, { op: put({ ...contentOf(value), expiresAtMs }), context });
+      return this.requests.write(target, level, { op: value === undefined ? DELETE : put(contentOf(value)), context });
     }
     if (content === undefined || changes.length === 0) return undefined;
     const op = value === undefined ? DELETE : put({ ...content, expiresAtMs: value.expiresAtMs });
@@ -227,6 +224,12 @@ export class KeyChanges {
 
 const DELETE: Delete = { kind: "delete" };
 const ABSENT = { kind: "absent" } as const;
+
+/** The value of a draft, with the `ttl` of its bucket if it is new and has no expiry of its own. */
+function valueToStore({ settings: { ttlMs } }: Target, { value, isNew, nowMs }: Draft): Value | undefined {
+  if (value === undefined || !isNew || ttlMs === undefined) return value;
+  return { ...value, expiresAtMs: value.expiresAtMs ?? nowMs + ttlMs };
+}
 
 function put({ contentType, value, expiresAtMs }: Content): Put {
   return { kind: "put", contentType, value, expiresAtMs };

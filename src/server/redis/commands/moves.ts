@@ -14,15 +14,17 @@ const NO_SUCH_KEY = new Refusal("ERR no such key");
 /** Plans a copy, whose reply is 1 if it is made. With `isMove` the source must exist, and is deleted at the end. */
 function planCopy(from: string, to: string, how: { readonly replaces: boolean; readonly isMove: boolean }): Plan {
   let value: Value | undefined;
+  let isNew = false;
   let isCopied = false;
   const read = (draft: Draft): Reply => {
-    value = draft.value;
+    ({ value, isNew } = draft);
     isCopied = false;
     return value === undefined && how.isMove ? NO_SUCH_KEY : 0;
   };
   const write: Step["work"] = (draft) => {
     if (value === undefined || from === to || (!how.replaces && draft.value !== undefined)) return 0;
     draft.overwrite(value);
+    draft.isNew = isNew;
     isCopied = true;
     return 1;
   };

@@ -10,11 +10,17 @@ import type { Invocation } from "./interpreter.js";
 /** A string as it is, a collection as JSON, or undefined for a key without a value. */
 export type SentValue = Value | Content | undefined;
 
+export interface SentKey {
+  readonly value: SentValue;
+  /** See `Draft.isNew`. */
+  readonly isNew: boolean;
+}
+
 export type ScriptMessage = readonly [channel: string, text: string];
 
 export interface ScriptRequest extends Invocation {
   /** The value of each key, and the time by which it expires. */
-  readonly values: ReadonlyMap<string, { readonly value: SentValue; readonly nowMs: number }>;
+  readonly values: ReadonlyMap<string, SentKey & { readonly nowMs: number }>;
   /** What TIME answers. */
   readonly nowUs: number;
   /** See `Outbox.receivers`. */
@@ -25,7 +31,7 @@ export interface ScriptRequest extends Invocation {
 export interface ScriptResult {
   /** The reply in RESP. */
   readonly reply: string;
-  readonly changed: ReadonlyMap<string, SentValue>;
+  readonly changed: ReadonlyMap<string, SentKey>;
   readonly messages: readonly ScriptMessage[];
   /** The derived keys that the request has lacked. If there are any, the run does not count. */
   readonly lacking: readonly string[];

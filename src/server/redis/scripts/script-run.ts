@@ -26,7 +26,7 @@ import {
   fromSent,
   type ScriptMessage,
   type ScriptRequest,
-  type SentValue,
+  type SentKey,
   type ThreadMessage,
   toSent,
 } from "./messages.js";
@@ -43,6 +43,7 @@ const WARNING_LENGTH_MAX = 1000;
 
 interface Key {
   value: Value | undefined;
+  isNew: boolean;
   readonly nowMs: number;
   isChanged: boolean;
 }
@@ -58,8 +59,8 @@ export class ScriptRun implements ScriptHost {
   private fatal: Refusal | undefined;
 
   constructor(private readonly request: ScriptRequest) {
-    for (const [name, { value, nowMs }] of request.values) {
-      this.keys.set(name, { value: fromSent(value), nowMs, isChanged: false });
+    for (const [name, { value, isNew, nowMs }] of request.values) {
+      this.keys.set(name, { value: fromSent(value), isNew, nowMs, isChanged: false });
     }
   }
 
@@ -85,8 +86,8 @@ export class ScriptRun implements ScriptHost {
     }
     if (this.fatal !== undefined) return { kind: "refused", text: this.fatal.text };
     const { valueBytesMax } = this.request;
-    const changed = new Map<string, SentValue>();
-    for (const [name, { value, isChanged }] of this.keys) {
+    const changed = new Map<string, SentKey>();
+    for (const [name, { value, isNew, isChanged }] of this.keys) {
       if (!isChanged) continue;
       const sent = toSent(value);
       if (sent !== undefined && "value" in sent && sent.value.length > valueBytesMax) {
@@ -95,7 +96,7 @@ export class ScriptRun implements ScriptHost {
         );
         return { kind: "refused", text };
       }
-      changed.set(name, sent);
+      changed.set(name, { value: sent, isNew });
     }
     return { kind: "done", result: { reply, changed, messages, lacking, warning } };
   }
@@ -156,7 +157,7 @@ export class ScriptRun implements ScriptHost {
     if (!derivesKeys || !keys.some((declared) => name.startsWith(declared)))
       throw unsupported(`the script uses the key ${quoted(name)} without declaring it: pass it in KEYS`);
     if (this.keys.size >= TRANSACTION_KEYS_MAX) throw TOO_LARGE;
-    const key: Key = { value: undefined, nowMs: Math.floor(nowUs / 1000), isChanged: false };
+    const key: Key = { value: undefined, isNew: false, nowMs: Math.floor(nowUs / 1000), isChanged: false };
     this.keys.set(name, key);
     this.lacking.push(name);
     return key;
@@ -166,9 +167,12 @@ export class ScriptRun implements ScriptHost {
     const key = this.keys.get(name) ?? this.addLacking(name);
     // Each command gets a new draft, because a draft keeps all its edits.
     const draft = new Draft(key.value, key.nowMs, this.request.valueBytesMax, false);
+    draft.isNew = key.isNew;
     const reply = work(draft);
     key.value = draft.value;
-    key.isChanged ||= draft.changes.length > 0;
+    // PERSIST finds no expiry to remove from a new value, and yet spares it that of its bucket.
+    key.isChanged ||= draft.changes.length > 0 || (key.isNew && !draft.isNew);
+    key.isNew = draft.isNew;
     return typeof reply === "function" ? reply() : reply;
   }
 }

@@ -46,14 +46,16 @@ export class Scripts {
     outbox: Outbox,
     account: Account,
   ): Promise<Reply> {
-    const values = new Map(Array.from(drafts, ([key, { value, nowMs }]) => [key, { value: toSent(value), nowMs }]));
+    const values = new Map(
+      Array.from(drafts, ([key, { value, isNew, nowMs }]) => [key, { value: toSent(value), isNew, nowMs }]),
+    );
     const { valueBytesMax } = this.edge.limits;
     const request = { ...invocation, values, nowUs: this.nowUs(), receivers: outbox.receivers, valueBytesMax };
     const { reply, changed, lacking } = await withRoomForReply(account, this.edge.limits, () =>
       this.runWithReceivers(request, outbox),
     );
     if (lacking.length > 0) throw new LackingKeys(lacking);
-    for (const [key, value] of changed) drafts.get(key)?.replace(fromSent(value));
+    for (const [key, { value, isNew }] of changed) drafts.get(key)?.replace(fromSent(value), isNew);
     if (reply.startsWith("-ERR Error compiling")) this.cache.delete(invocation.sha);
     return reply.startsWith("-") ? new Refusal(reply.slice(1, -2)) : alreadyEncoded(reply);
   }
