@@ -24,7 +24,7 @@ import {
 } from "../../util/request-frames.js";
 import { TransientMap } from "../../util/transient-map.js";
 import { CLIENT_LIMITS, type ClientLimits } from "../limits.js";
-import { type HttpOutcome, type HttpRequest, isStale, type Sent, tooLong } from "./messages.js";
+import { type HttpOutcome, type HttpRequest, headersByName, isStale, type Sent, tooLong } from "./messages.js";
 import { isFromBeforePause } from "./pauses.js";
 
 /** A node that does not know frames is asked again after this time: it may have been updated. */
@@ -92,7 +92,7 @@ export class Channel {
     this.isAsking = true;
     const { agent, address, host, limits } = this.parts;
     const authorization = this.parts.authorization();
-    const headers = ["Host", host, ...authorization, "Connection", "Upgrade", "Upgrade", REQUEST_FRAMES];
+    const headers = headersByName(["Host", host], authorization, ["Connection", "Upgrade", "Upgrade", REQUEST_FRAMES]);
     const asked = request({ ...address, method: "GET", path: FRAMES_PATH, headers, agent });
     const waitFor = (waitMs: number) => {
       this.isAsking = false;

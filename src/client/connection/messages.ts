@@ -43,6 +43,18 @@ export interface Sent {
   unref(): void;
 }
 
+/**
+ * Joins lists of names and values into the headers for node:http. That takes such a list too, but wrappers of it, such
+ * as OpenTelemetry's, copy the list into an object, where the headers get the names 0, 1, 2.
+ */
+export function headersByName(...lists: (readonly string[])[]): Record<string, string> {
+  const headers: Record<string, string> = {};
+  for (const list of lists) {
+    for (let index = 0; index < list.length; index += 2) headers[list[index] as string] = list[index + 1] as string;
+  }
+  return headers;
+}
+
 export function tooLong(answerBytesMax: number): string {
   return `the answer has more than ${answerBytesMax} bytes (answerBytesMax)`;
 }

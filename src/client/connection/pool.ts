@@ -19,7 +19,7 @@ import { NO_BYTES } from "../../util/bytes.js";
 import { isConnectError, tlsTrouble } from "../../util/network.js";
 import type { ClientLimits } from "../limits.js";
 import { Channel } from "./channel.js";
-import { type HttpOutcome, type HttpRequest, isStale, type Sent, tooLong } from "./messages.js";
+import { type HttpOutcome, type HttpRequest, headersByName, isStale, type Sent, tooLong } from "./messages.js";
 import { isFromBeforePause, watchForPauses } from "./pauses.js";
 
 /** The certificate authorities that sign the certificates of nodes, as PEM; undefined: those of the system. */
@@ -80,7 +80,7 @@ export class Pool {
 
   /** Begins a GET whose answer does not end. */
   openStream(path: string): ClientRequest {
-    const headers = [...this.hostHeader, ...this.authorization(), ...BULK_HEADERS];
+    const headers = headersByName(this.hostHeader, this.authorization(), BULK_HEADERS);
     return request({ ...this.address, path, headers, agent: this.streamAgent }).end();
   }
 
@@ -88,7 +88,7 @@ export class Pool {
     const { method, path, headers, body } = question;
     agent.dropStale();
     const { host, port } = this.address;
-    const all = [...this.hostHeader, ...this.authorization(), ...headers];
+    const all = headersByName(this.hostHeader, this.authorization(), headers);
     const sent = request({ host, port, method, path, headers: all, agent });
     const pending = new PendingRequest(sent, this.limits.answerBytesMax, done);
     sent.end(body);

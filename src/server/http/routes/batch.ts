@@ -30,6 +30,7 @@ import { badRequest, methodNotAllowed, Problem, problemOf } from "../problem.js"
 import { expectedBytes, readBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { refuse, sendProblem, sendText } from "../server/responses.js";
 import { type MergedOutcome, mergeReads, siblingOf } from "../sibling-answers.js";
 import { type ParsedBatch, parseBatch } from "./batch-request.js";
@@ -78,7 +79,9 @@ function conditionRefusal(headers: IncomingHttpHeaders): Problem | undefined {
 
 /** Refuses a batch unless the token has the roles for the buckets of all its items. */
 function allowed(edge: Edge, request: HttpRequest, parsed: ParsedBatch | Problem): ParsedBatch | Problem {
-  return parsed instanceof Problem ? parsed : (edge.access?.batchRefusal(request, parsed.request) ?? parsed);
+  if (parsed instanceof Problem) return parsed;
+  const lost = lostHeadersRefusal(request, parsed.request.writes);
+  return lost ?? edge.access?.batchRefusal(request, parsed.request) ?? parsed;
 }
 
 /** Counts all items as requests under way. Until its body is parsed, a batch counts as one. */

@@ -26,6 +26,7 @@ import { badRequest, limitProblem, methodNotAllowed, Problem, problemOf } from "
 import { expectedBytes, readBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { refuse, sendProblem, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
@@ -79,7 +80,8 @@ function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
 /** Checks the token's roles, and counts all items as requests under way. Until now the transaction has counted as one. */
 function admitted(edge: Edge, request: HttpRequest, parsed: ParsedTransaction | Problem): ParsedTransaction | Problem {
   if (parsed instanceof Problem) return parsed;
-  return edge.access?.rolesRefusal(request, usesOf(parsed)) ?? edge.enter(0, requestsOf(parsed) - 1) ?? parsed;
+  const refusal = lostHeadersRefusal(request, parsed.writes) ?? edge.access?.rolesRefusal(request, usesOf(parsed));
+  return refusal ?? edge.enter(0, requestsOf(parsed) - 1) ?? parsed;
 }
 
 /** What each item does in which bucket. A check tells something about its key, so it is a read. */

@@ -46,6 +46,7 @@ import { ExtraConnections, type ExtraProtocol, type SharedServices } from "./ext
 import { FrameConnections, ignoreUpgrade } from "./frame-connection.js";
 import { type FramedAnswer, FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
+import { LostHeaders } from "./lost-headers.js";
 import { toThousandths } from "./request-sampler.js";
 import { refuse } from "./responses.js";
 import { useTls } from "./tls-connections.js";
@@ -100,6 +101,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   const edge = edgeOf(options);
   const admissionControl = new AdmissionControl(limits, meter, edge.readBudget, edge.slowHttp);
   const guard = new BrowserGuard(node, config.security, config.cluster);
+  const lostHeaders = new LostHeaders(log);
   const pipelining = new Pipelining(edge);
   const survey = new Survey(edge, meter);
   const events = new Events(edge, meter, survey);
@@ -133,6 +135,9 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   }
 
   function admit(request: HttpRequest, response: HttpResponse): void {
+    // This comes first, because the token is among the lost headers, and its lack would hide the cause.
+    const lost = lostHeaders.refusal(request);
+    if (lost !== undefined) return refuse(edge, request, response, lost);
     if (!isAllowed(edge, request, response)) return;
     const onRefused = (problem: Problem) => refuse(edge, request, response, problem);
     admissionControl.admit(request, response, () => serve(request, response), onRefused);
