@@ -20,11 +20,13 @@ import type { Write } from "../../src/core/ports.js";
 import { agreementKeyOf } from "../../src/core/replica/acceptor.js";
 import { READINESS_KEY } from "../../src/core/replica/empty-disk.js";
 import { encodeHint, hintKey } from "../../src/core/replica/hint-index.js";
-import { encodeRow, ownRecord, partitionTokens } from "../../src/core/replica/rows.js";
+import { encodeRow, ownKey, ownRecord, partitionTokens } from "../../src/core/replica/rows.js";
 import { changeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import { type BackedUpFile, backedUpFile, NewBackup, type NodeBackup } from "../../src/server/storage/backup-folder.js";
 import { copyChanges } from "../../src/server/storage/backup-rows.js";
+import { Snapshots } from "../../src/server/storage/backup-threads.js";
+import { identityOf } from "../../src/server/storage/files.js";
 import { writeStore } from "../../src/server/storage/open.js";
 import { loadSqlite } from "../../src/server/storage/sqlite-library.js";
 import { utf8, Writer } from "../../src/util/bytes.js";
@@ -333,6 +335,33 @@ test("the ready owners decide about the old rows of a stale store", async () => 
   assert.equal(await sound.values("users"), "b=1");
 });
 
+test("a backup notes a store whose readiness is that of another incarnation, or of other files", async () => {
+  const folder = temporaryFolder();
+  const clocks = [[1n], [2n], [1n, "other files"], []] as const;
+  const stores = clocks.map(([actor, identity], index) => {
+    const store = join(folder, `${index}.db`);
+    writeStore(store, "DELETE", (to) => {
+      const clock = new Writer()
+        .u8(2)
+        .u64(actor ?? 0n)
+        .u53(5)
+        .u8(0)
+        .text("boot")
+        .text(identity ?? identityOf(store));
+      const records = [readiness(0xff), ...(actor === undefined ? [] : [ownRecord(ownKey("mint"), clock.finish())])];
+      for (const { key, value } of records) to.prepare("INSERT INTO rows VALUES (?, ?)").run(key, value);
+    });
+    return store;
+  });
+  const snapshots = await Snapshots.prepare(stores);
+  await snapshots.open();
+  const results = await snapshots.copy(stores.map((store) => ({ files: [], target: `${store}.copy` })));
+  assert.deepEqual(
+    results.map((result) => ("error" in result ? result.error : result.incarnation?.isCopy)),
+    [false, true, true, true],
+  );
+});
+
 test("a part is stale if it is older than the others by the time for which tombstones are kept", async () => {
   const file = { ...backedUpFile(configOf({})), carrierAgeMaxMs: 60_000 };
   for (const [laterMs, notes, expected] of [
@@ -375,6 +404,19 @@ test("what only stale stores have is exported with a warning if too few owners c
   const time = rotten.add(MIRRORED, { n1: stores.n3, n2: stores.n3 }, { nodes: { n2: COPY } });
   rotten.overwrite(time, "n1", { key: DELETED.key, value: new Uint8Array(40) });
   await check(rotten, "n2");
+});
+
+test("a backup without notes of the cluster file gives the settings of its cluster log, and says so", async () => {
+  const backups = new Backups();
+  const alter: Command = {
+    kind: "alter",
+    changes: [{ kind: "create-index", bucket: "bank", name: "i", fields: ["a"] }],
+  };
+  const buckets = new Map([...MIRRORED.buckets].map(([name, bucket]) => [name, { ...bucket, isFromFile: true }]));
+  backups.add(after({ ...MIRRORED, buckets }, alter), { n1: [], n2: [] });
+  const { stderr } = await backups.run("bank");
+  assert.match(stderr, /^murmur bucket create bank --type register --writes agreed\nmurmur index create bank i a$/m);
+  assert.match(stderr, /lacks the settings from the cluster file/);
 });
 
 test("a node that joined later does not count once the cluster has been set back", async () => {

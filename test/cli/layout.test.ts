@@ -272,7 +272,7 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
   const { log, run } = await start(context);
   assert.match(await run("bucket create orders --type set"), /^0 bucket orders \(set\) is created/);
   assert.match(await run("bucket create orders --type set"), /^0 .*is there already/);
-  assert.match(await run("bucket create orders --type map"), /^1 .*a type never changes/);
+  assert.match(await run("bucket create orders --type map"), /^1 .*type set, not map, and a type never changes/);
   assert.match(
     await run("bucket create orders --type set --replication 2"),
     /layout set --replication 2 --bucket orders/,
@@ -283,5 +283,6 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
   log.stores.set("n3", { buckets: ["users"] });
   assert.match(await run("bucket create users --type counter"), /^1 .*has keys already \(at n3\)/);
   assert.match(await run("bucket create users --ttl 1h"), /^0 /);
+  assert.match(await run("bucket create users --writes agreed"), /^1 .*without `writes: agreed`, and `writes` never/);
   assert.deepEqual([...log.state.buckets.keys()], ["", "orders", "users"]);
 });

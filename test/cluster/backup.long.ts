@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import type { NodeBackup } from "../../src/server/storage/backup-folder.js";
+import { murmur } from "../cli/harness.js";
 import { eachOf, ProcessCluster, TYPED_BUCKETS } from "../process-cluster.js";
 
 const KEYS = 30;
@@ -80,6 +82,13 @@ async function restore(into: ProcessCluster, ...more: string[]): Promise<void> {
   assert.equal(code, 0, err);
 }
 
+async function command(line: string): Promise<string> {
+  const { code, stdout, stderr } = await murmur([...line.split(" "), "--config", cluster.file]);
+  assert.equal(code, 0, stderr);
+  return stdout;
+}
+
+let settings: string;
 let first: Record<string, string>;
 let second: Record<string, string>;
 let firstTime: string;
@@ -87,6 +96,11 @@ let firstTime: string;
 test("running nodes are backed up under writes, and the second backup has only what changed", async () => {
   await cluster.startAll();
   await eachOf(keys, 8, (key) => write(key, "first"));
+  await command("bucket create orders --ttl 30d --feed");
+  await command("bucket set orders --read ALL");
+  await command("index create orders byTag tags[] --no-wait");
+  await accepted("PUT", "n1", `orders/keys/a${QUORUM}`, { tags: ["red"] });
+  settings = await command("bucket list orders");
   first = await readAll(cluster);
   assert.ok(
     Object.values(first).every((answer) => /^(200|300) /.test(answer)),
@@ -107,12 +121,17 @@ test("keys that were deleted since are back after a restore into the same cluste
       await accepted("DELETE", "n2", `${bucket}/keys/${key}${QUORUM}`);
     }
   });
+  await command("bucket drop orders --yes");
   assert.match((await cluster.command(["restore", backups])).err, /is in use by another process: stop that one/);
   await cluster.killAll();
   assert.match((await cluster.command(["restore", backups])).err, /--replace moves them aside/);
   await restore(cluster, "--replace");
   await cluster.startAll();
   assert.deepEqual(await readAll(cluster), second);
+  assert.equal(await command("bucket list orders"), settings);
+  await command("index create orders byTag tags[]");
+  assert.match(await command("find orders byTag red"), /"red"/);
+  assert.match(await command("changes orders"), /"red"/);
   await cluster.killAll();
 });
 
@@ -130,6 +149,9 @@ test("one node can be restored beside the others, and catches up", async () => {
   await other.command(["delete", "users", "key-4"]);
   rmSync(other.dataOf("n2"), { recursive: true });
   await restore(other, "n2");
+  const later = await other.command(["backup", join(other.folder, "backups"), "--json"]);
+  const copies = Object.values<NodeBackup>(JSON.parse(later.out).nodes).map(({ incarnation }) => incarnation?.isCopy);
+  assert.deepEqual(copies, [false, true, false]);
   await other.startAll();
   const answer = async (path: string) => other.call("GET", "n2", `/v1/buckets/${path}?r=ALL`);
   assert.equal(String((await answer("visits/keys/key-3")).body), '{"value":6}');

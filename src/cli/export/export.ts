@@ -70,6 +70,7 @@ async function exportFrom(source: ExportSource, bucket: string, options: ExportO
     line.end();
     offSignals();
   }
+  await source.saySettings(run.records);
   await source.sayFindings(run.records);
   say(
     `${counted(run.records, "record")} exported in ${span(line.elapsedMs)}${path === undefined ? "" : ` to ${path}`}`,

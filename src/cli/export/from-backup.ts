@@ -8,8 +8,10 @@ import { agreed } from "../../core/crdt/agreed.js";
 import { editJson, type Fields } from "../../core/crdt/map-fields.js";
 import {
   bucketOfRow,
+  encodeRow,
   isRow,
   keyOfRow,
+  orderedToken,
   partitionBounds,
   partitionOfRow,
   placementOfRow,
@@ -17,13 +19,18 @@ import {
   sortOfRow,
 } from "../../core/replica/rows.js";
 import { publicNameOf } from "../../core/ring/generations.js";
+import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
+import { catalogOf } from "../../server/http/table-buckets.js";
 import type { Backup } from "../../server/storage/backup-folder.js";
 import { type BackedUpBucket, bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
 import { Coverage } from "../../server/storage/merged-backup/coverage.js";
 import { type MergedRow, MergedRows } from "../../server/storage/merged-backup/merged-rows.js";
 import type { OpenPart } from "../../server/storage/merged-backup/part.js";
-import { asBuffer, MalformedBytes, textOf } from "../../util/bytes.js";
+import { settingsInBackup } from "../../server/storage/merged-backup/settings.js";
+import { asBuffer, MalformedBytes, textOf, utf8 } from "../../util/bytes.js";
+import { tokenOf } from "../../util/hash.js";
 import { nearestName } from "../../util/text.js";
+import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
 import { counted, say, shown } from "../output/terminal.js";
 import { withRemedy } from "../stores/backup.js";
@@ -31,9 +38,10 @@ import { partitionsText, timeOf } from "../stores/backup-fit.js";
 import { halfTransactionRisk } from "../stores/backup-hold.js";
 import { backupsUpTo, checkCoverage, openParts, timesOf } from "./backup-choice.js";
 import { exportedContent, type Write } from "./exported.js";
+import { sayBucketCommands, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
 
-interface BackupOptions {
+interface BackupOptions extends ClusterOptions {
   readonly at?: string;
   readonly force?: boolean;
   readonly output?: string;
@@ -45,7 +53,8 @@ const PAGE_BYTES = 256 * 1024;
 const PAGE_MS = 200;
 const KEYS_NAMED_MAX = 5;
 
-export function backupSource(name: string, dir: string, { at, force = false, output }: BackupOptions): ExportSource {
+export function backupSource(name: string, dir: string, options: BackupOptions): ExportSource {
+  const { at, force = false, output } = options;
   const until = timeOf(at);
   if (output !== undefined && existsSync(join(dirname(output), "backup.json"))) {
     throw usage(`--output: ${output} lies inside a backup, which must not change; name another folder`);
@@ -53,7 +62,7 @@ export function backupSource(name: string, dir: string, { at, force = false, out
   const backups = withRemedy(dir, () => backupsUpTo(dir, until));
   const parts = openParts(dir, backups);
   try {
-    return withRemedy(dir, () => new BackupSource(name, backups, parts, force ? warnOfLoss : refuseLoss));
+    return withRemedy(dir, () => new BackupSource(name, backups, parts, force ? warnOfLoss : refuseLoss, options));
   } catch (error) {
     for (const part of parts) part.close();
     throw error;
@@ -75,6 +84,7 @@ class BackupSource implements ExportSource {
   readonly backup: string;
   readonly type: string;
   private readonly partitions: number;
+  private readonly coverage: Coverage;
   private readonly bucket: BackedUpBucket;
   private readonly rows: MergedRows;
   private expired = 0;
@@ -86,8 +96,10 @@ class BackupSource implements ExportSource {
     backups: readonly Backup[],
     private readonly parts: readonly OpenPart[],
     onLoss: (sentence: string) => void,
+    private readonly options: ClusterOptions,
   ) {
     const coverage = new Coverage(parts);
+    this.coverage = coverage;
     const times = timesOf(coverage);
     this.cluster = (backups.at(-1) as Backup).cluster;
     this.backup = times.join(" and ");
@@ -138,8 +150,39 @@ class BackupSource implements ExportSource {
     else if (records === 0) say(`${this.name} was empty at that time; --at chooses an earlier backup`);
   }
 
+  saySettings(): void {
+    const { name, bucket, coverage, options } = this;
+    const known = settingsInBackup(bucket, coverage);
+    const mark = coverage.state?.buckets.get(publicNameOf(bucket.storedName))?.settings.dynamodb;
+    if (mark === undefined) {
+      sayBucketCommands(name, known, options);
+      if (known.isCertain) return;
+      say(
+        "the backup lacks the settings from the cluster file of its time, so compare these with that file; if cluster.yaml still declares the bucket, leave out the first command",
+      );
+    } else if (mark.table !== undefined) {
+      const table = this.definitionOf(mark.table);
+      if (table === undefined) sayUnknownSettings(name, "the backup lacks the definition of the table");
+      else sayTableCommands(table, known.settings.feed !== undefined, options);
+    }
+  }
+
   close(): void {
     for (const part of this.parts) part.close();
+  }
+
+  private definitionOf(table: string): Definition | undefined {
+    const { coverage } = this;
+    const buckets = new Map([...(coverage.state?.buckets ?? [])].map(([name, { settings }]) => [name, settings]));
+    const name = catalogOf(buckets);
+    const catalog = name === undefined ? undefined : bucketInBackup(name, coverage.state, []);
+    if (catalog === undefined) return undefined;
+    const { placement, storedName, lattice } = catalog;
+    const key = utf8(CATALOG_KEY);
+    const row = encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket: storedName, key, sort: utf8(table) });
+    const [found] = new MergedRows(coverage, catalog, warnOfLoss).between(row, positionAfter(row));
+    const value = found && lattice.view(found.state, Date.now()).contents[0]?.value;
+    return value && JSON.parse(asBuffer(value).toString());
   }
 
   private async *pagesBehind(begin: Uint8Array | undefined): AsyncGenerator<Write | PageEnd> {

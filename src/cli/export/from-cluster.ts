@@ -5,17 +5,29 @@
  * row after any page of its cells. It is not a snapshot: each key is read when its page comes, and a key that is
  * deleted before that is missing.
  */
+
+import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
+import type { BucketsReport } from "../../server/http/reports/bucket-reports.js";
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { utf8 } from "../../util/bytes.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import { tokenOf } from "../../util/hash.js";
 import { partitionPath } from "../../util/network.js";
 import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
-import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
+import {
+  askJson,
+  type Cluster,
+  type ClusterOptions,
+  jsonOf,
+  openCluster,
+  problemFailure,
+} from "../connection/cluster.js";
 import { type KeyPage, PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { shown } from "../output/terminal.js";
 import { exportedContent, type Write } from "./exported.js";
 import { keysFrom, type NextCell, positionOfText, textOfPosition } from "./position.js";
+import { sayBucketCommands, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
 
 /** How many keys of a row bucket are listed at the same time. */
@@ -36,7 +48,46 @@ export async function clusterSource(
     sayFindings: async (records) => {
       if (records === 0) await sayIfUnknown(bucket, options);
     },
+    saySettings: async (records) => {
+      try {
+        if (settings.table !== undefined) await sayTable(cluster, status, bucket, options);
+        else await sayBucket(cluster, bucket, records, options);
+      } catch (error) {
+        if (!(error instanceof CommandFailure)) throw error;
+        sayUnknownSettings(settings.table ?? bucket, error.message);
+      }
+    },
   };
+}
+
+async function sayBucket(cluster: Cluster, bucket: string, records: number, options: ClusterOptions): Promise<void> {
+  const answer = await cluster.ask({ method: "GET", path: "/v1/buckets" });
+  if (![200, 404, 405].includes(answer.status)) throw problemFailure(answer);
+  const { buckets, defaults = {} }: Partial<BucketsReport> = answer.status === 200 ? (jsonOf(answer) as object) : {};
+  if (buckets === undefined) return sayUnknownSettings(bucket, `${answer.url} runs a version that does not list them`);
+  const settings = buckets.find((each) => each.bucket === bucket)?.settings;
+  // An empty bucket that the cluster does not know is probably misspelt.
+  if (settings !== undefined || records > 0)
+    sayBucketCommands(bucket, { settings: settings ?? defaults, defaults }, options);
+}
+
+async function sayTable(
+  cluster: Cluster,
+  status: ClusterStatus,
+  bucket: string,
+  options: ClusterOptions,
+): Promise<void> {
+  const { table: name = "", feed = false } = bucketSettingsIn(status, bucket);
+  // No report marks the catalog. A bucket that only has such a name has no definition that names the table's bucket.
+  const catalogs = status.buckets.filter((each) => each.table === undefined && each.bucket.startsWith("dynamodb."));
+  for (const catalog of catalogs.filter(({ type }) => type === "row")) {
+    const reader = new BucketReader(cluster, catalog.bucket, catalog, undefined);
+    for await (const { content } of reader.read([{ bucket: catalog.bucket, key: CATALOG_KEY, sort: name }])) {
+      const table = "value" in content ? (tryParseJson(content.value.toString()) as Definition | undefined) : undefined;
+      if (table?.bucket === bucket) return sayTableCommands(table, feed, options);
+    }
+  }
+  sayUnknownSettings(name, "the cluster has no definition of the table");
 }
 
 async function* pagesOf(reader: BucketReader, after: string | undefined): AsyncGenerator<Write | PageEnd> {
@@ -141,7 +192,7 @@ class BucketReader {
     return this.requests.ask<{ cells: readonly { sort: string }[]; next: string | null }>(request, "rangeItemsMax");
   }
 
-  private async *read(addresses: readonly Address[]): AsyncGenerator<Write> {
+  async *read(addresses: readonly Address[]): AsyncGenerator<Write> {
     let left = addresses;
     while (left.length > 0) {
       const body = (reads: readonly Address[]) =>

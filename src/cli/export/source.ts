@@ -19,5 +19,7 @@ export interface ExportSource {
   read(after: string | undefined): AsyncIterable<Write | PageEnd>;
   /** Tells the user what else there is to know about a finished export of so many records. */
   sayFindings(records: number): Promise<void> | void;
+  /** Prints the commands that give the bucket its settings again. */
+  saySettings(records: number): Promise<void> | void;
   close?(): void;
 }

@@ -26,6 +26,7 @@ import { inOneLine } from "../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson, say, shown, span } from "../output/terminal.js";
 import { type Batch, type BatchPlan, batchesOf, idOf, type Rejected } from "./batches.js";
 import { parseTypes } from "./column-types.js";
+import { refuseIfDropped } from "./dropped-bucket.js";
 import { checkedForOldNodes, neverExpires } from "./lasting-values.js";
 import {
   type Checkpoint,
@@ -244,6 +245,7 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const cluster = await openCluster(options);
   // The import ends here if no node answers.
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
+  await refuseIfDropped(cluster, status, options.bucket);
   const identity = { ...fileIdentity, cluster: status.cluster };
   const found = options.resume && statePath !== undefined ? loadCheckpoint(statePath, identity) : undefined;
   const source = await openSource(file, options.encoding);

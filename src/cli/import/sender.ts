@@ -14,6 +14,7 @@ import type { Cluster } from "../connection/cluster.js";
 import { EXPECTATION_FAILED, OtherCluster } from "../connection/expected-cluster.js";
 import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT } from "../exit.js";
+import { droppedFailure } from "./dropped-bucket.js";
 
 export type Item = (BatchPut | BatchChange) & BinaryKey;
 
@@ -55,7 +56,7 @@ export class Sender {
       for (const [item, error] of errors) {
         if (isRefusal(error)) refusals.set(item, error.message);
         else if (error.status === undefined || TRANSIENT.has(error.status)) failed.push([item, error]);
-        else throw commandFailureOf(error);
+        else throw error.code === "bucket-dropped" ? droppedFailure(item.bucket) : commandFailureOf(error);
       }
       const last = failed.at(-1)?.[1];
       if (last === undefined) return items.map((item) => refusals.get(item));

@@ -308,6 +308,6 @@ function bucketRefusal(state: ClusterState, command: BucketCommand): string | un
 }
 
 /** The settings on which stored rows depend, in the words of the cluster file. */
-export function kindOfRows({ type, cells, isAgreed }: BucketConfig): string {
+export function kindOfRows({ type, cells, isAgreed }: Pick<BucketConfig, "type" | "cells" | "isAgreed">): string {
   return `${type}${cells === undefined ? "" : ` of ${cells}`}${isAgreed ? " with agreed writes" : ""}`;
 }

@@ -9,6 +9,7 @@ import type { TableCache } from "../../../src/server/dynamodb/tables/cache.js";
 import { Admission } from "../../../src/server/http/server/admission.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
+import { callsIn } from "../../cli/shell-calls.js";
 import { eventually } from "../../eventually.js";
 import { startCluster } from "../../patient-cluster.js";
 import { startEdge } from "../http/harness.js";
@@ -252,8 +253,23 @@ test("a table outlasts a move and a restore, and its items expire without any re
   const backups = folderFor(context);
   const run = (...words: string[]) => murmur([...words, "--config", cluster.file]);
   assert.equal((await run("backup", backups)).code, 0);
+  const awsCalls = (said: string) =>
+    callsIn(said.match(/^aws .*/gm)?.join("\n") ?? "", "aws", { AWS_ENDPOINT_URL_DYNAMODB: cluster.urls[0] as string });
+  const definition = async () => {
+    const { KeySchema, AttributeDefinitions, GlobalSecondaryIndexes } = (await db.ok("DescribeTable", { TableName }))
+      .Table;
+    const [{ IndexName, KeySchema: indexKeys, Projection }] = GlobalSecondaryIndexes;
+    const timeToLive = await db.ok("DescribeTimeToLive", { TableName });
+    return { KeySchema, AttributeDefinitions, IndexName, indexKeys, Projection, timeToLive };
+  };
+  const [original, ofCluster] = [await definition(), awsCalls((await run("export", TableName)).stderr)];
   await db.ok("DeleteTable", { TableName });
-  assert.match((await run("export", TableName, "--from-backup", backups)).stdout, /"S":"a"/);
+  const { stdout, stderr } = await run("export", TableName, "--from-backup", backups);
+  assert.match(stdout, /"S":"a"/);
+  assert.deepEqual(awsCalls(stderr), ofCluster);
+  for (const words of ofCluster)
+    await db.ok(words[1] === "create-table" ? "CreateTable" : "UpdateTimeToLive", JSON.parse(words.at(-1) as string));
+  assert.deepEqual(await definition(), original);
   await cluster.kill("n2");
   assert.equal((await run("restore", backups, "--replace")).code, 0);
   await cluster.start();

@@ -94,7 +94,7 @@ export class TableWriter {
     if (error === "AccessDeniedException") throw failureOf({ code: "forbidden", detail });
     if (error === "ResourceNotFoundException") {
       throw usage(
-        `--table: there is no table ${shown(this.table)}; an export does not define it, so run CreateTable first`,
+        `--table: there is no table ${shown(this.table)}; run CreateTable first, or the commands that \`murmur export\` has printed`,
       );
     }
     return { ...answer, error };

@@ -15,10 +15,10 @@ import { asBuffer, utf8 } from "../../../util/bytes.js";
 import type { Edge } from "../../http/server/edge.js";
 import { catalogOf } from "../../http/table-buckets.js";
 import { errorOfFailure } from "../failures.js";
-import type { Definition } from "./definition.js";
+import { CATALOG_KEY, type Definition } from "./definition.js";
 import { freshState } from "./logged.js";
 
-const KEY = utf8("tables");
+const KEY = utf8(CATALOG_KEY);
 const PAGE_CELLS = 128;
 /** Each new table changes the topology, and requests begin again at each change. So these get more time than others. */
 const DEADLINE_MS_MIN = 10_000;

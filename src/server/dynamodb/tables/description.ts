@@ -1,5 +1,5 @@
 /**
- * A table as DescribeTable shows it.
+ * A table as DescribeTable shows it, and as CreateTable takes it.
  */
 
 import { type Capacities, type Definition, type IndexDefinition, keyAttributesOf } from "./definition.js";
@@ -30,11 +30,7 @@ export function descriptionOf(table: Definition, condition: Condition): object {
     TableId: table.id,
     TableStatus: condition.status,
     CreationDateTime: table.createdMs / 1000,
-    AttributeDefinitions: keyAttributesOf(table).map(({ name, type }) => ({
-      AttributeName: name,
-      AttributeType: type,
-    })),
-    KeySchema: keySchemaOf([table.partitionKey], table.sortKey === undefined ? [] : [table.sortKey]),
+    ...keysDescription(table),
     LocalSecondaryIndexes: indexes(false),
     GlobalSecondaryIndexes: indexes(true),
     ItemCount: size?.items ?? 0,
@@ -49,14 +45,53 @@ export function descriptionOf(table: Definition, condition: Condition): object {
   };
 }
 
+/** The CreateTable request that makes an equal table, but for its time to live. */
+export function creationOf(table: Definition): object {
+  const { capacities, tags } = table;
+  const indexes = (areGlobal: boolean) => {
+    const chosen = table.indexes.filter(({ isGlobal }) => isGlobal === areGlobal);
+    const requests = chosen.map((index) => ({
+      IndexName: index.name,
+      KeySchema: keySchemaOf(index.partitionKey, index.sortKey),
+      Projection: projectionOf(index),
+      ...(areGlobal && index.capacities),
+    }));
+    return requests.length === 0 ? undefined : requests;
+  };
+  return {
+    TableName: table.name,
+    ...keysDescription(table),
+    LocalSecondaryIndexes: indexes(false),
+    GlobalSecondaryIndexes: indexes(true),
+    BillingMode: capacities.ProvisionedThroughput === undefined ? "PAY_PER_REQUEST" : "PROVISIONED",
+    ...capacities,
+    TableClass: table.tableClass,
+    DeletionProtectionEnabled: table.isProtected || undefined,
+    Tags: tags.length === 0 ? undefined : tags,
+  };
+}
+
+function keysDescription(table: Definition): object {
+  return {
+    AttributeDefinitions: keyAttributesOf(table).map(({ name, type }) => ({
+      AttributeName: name,
+      AttributeType: type,
+    })),
+    KeySchema: keySchemaOf([table.partitionKey], table.sortKey === undefined ? [] : [table.sortKey]),
+  };
+}
+
+function projectionOf({ projection: { type, attributes } }: IndexDefinition): object {
+  return { ProjectionType: type, NonKeyAttributes: type === "INCLUDE" ? attributes : undefined };
+}
+
 function indexDescription(table: Definition, index: IndexDefinition, condition: Condition): object {
-  const { type, attributes } = index.projection;
   const size = condition.sizes?.get(index.name);
   const common = {
     IndexName: index.name,
     IndexArn: `${table.arn}/index/${index.name}`,
     KeySchema: keySchemaOf(index.partitionKey, index.sortKey),
-    Projection: { ProjectionType: type, NonKeyAttributes: type === "INCLUDE" ? attributes : undefined },
+    Projection: projectionOf(index),
     ItemCount: size?.items ?? 0,
     IndexSizeBytes: size?.bytes ?? 0,
   };

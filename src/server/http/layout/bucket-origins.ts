@@ -19,7 +19,17 @@ import type { Edge } from "../server/edge.js";
 
 type Settings = Record<string, SettingReport>;
 
-const KEYS_IN_FILE: Readonly<Record<Changeable, string>> = {
+export const FIXED_KEYS: readonly string[] = [
+  "type",
+  "cells",
+  "writes",
+  "replication",
+  "coalesce",
+  "clientStamps",
+  "merge",
+];
+
+export const KEYS_IN_FILE: Readonly<Record<Changeable, string>> = {
   read: "consistency.read",
   write: "consistency.write",
   hedge: "hedge.after",
@@ -38,7 +48,7 @@ export function bucketReport({ config, reports, node }: Edge, file: FileSettings
   const originOf = (key: string) => (ownKeys?.includes(key) ? origin : "default");
   const fields = fieldsOf(served);
   const settings: Settings = {};
-  for (const key of ["type", "cells", "writes", "replication", "coalesce", "clientStamps", "merge"]) {
+  for (const key of FIXED_KEYS) {
     const value = fields.get(key);
     if (value !== undefined) settings[key] = { value, origin: originOf(key) };
   }
@@ -55,7 +65,7 @@ export function bucketReport({ config, reports, node }: Edge, file: FileSettings
 }
 
 /** The settings that a creation has fixed, by their keys in a cluster file. */
-function keysOfCreation(created: BucketConfig, defaults: BucketConfig): string[] {
+export function keysOfCreation(created: BucketConfig, defaults: BucketConfig): string[] {
   const inherited: readonly string[] = created.inherits ?? [];
   const isInherited = (key: string): boolean =>
     key === "replication"
@@ -64,7 +74,7 @@ function keysOfCreation(created: BucketConfig, defaults: BucketConfig): string[]
   return [...fieldsOf(created).keys()].filter((key) => !isInherited(key));
 }
 
-function featureSettings({ feed, indexes }: BucketFeatures = { indexes: [] }): Settings {
+export function featureSettings({ feed, indexes }: BucketFeatures = { indexes: [] }): Settings {
   const settings: Settings = {};
   if (feed !== undefined) settings.feed = { value: "on", origin: feed.isDeclared ? "file" : "set" };
   for (const { name, fields, isDeclared } of indexes) {

@@ -120,7 +120,11 @@ function creation(view: ClusterView, name: string, settings: BucketConfig): Comm
     const remedy =
       "create one with another name; `murmur export` and `murmur import` copy the keys whose values fit it. " +
       `Or delete its keys with \`murmur bucket drop ${name}\`, and then create it, or change its line if cluster.yaml has one`;
-    return conflict(`${subject}, of the type ${kindOfRows(present)}, and a type never changes: ${remedy}`);
+    const isSameType = present.type === settings.type && present.cells === settings.cells;
+    const difference = isSameType
+      ? `${present.isAgreed ? "with" : "without"} \`writes: agreed\`, and \`writes\` never changes`
+      : `of the type ${kindOfRows(present)}, not ${kindOfRows(settings)}, and a type never changes`;
+    return conflict(`${subject}, ${difference}: ${remedy}`);
   }
   if (featuresIn(view, name).indexes.length > 0 && kindOfRows(present) !== kindOfRows(settings)) {
     return conflict(`the bucket ${name} has indexes, for the type ${kindOfRows(present)}: drop them first`);

@@ -3,7 +3,8 @@
  * have another meaning there.
  */
 import type { ClusterState } from "../../../core/cluster-log/state.js";
-import { latticeNameOf } from "../../../core/config/cluster.js";
+import { type BucketConfig, latticeNameOf } from "../../../core/config/cluster.js";
+import { agreed } from "../../../core/crdt/agreed.js";
 import { type AnyLattice, CLEARABLE_CELLS, latticeNamed, ROW } from "../../../core/crdt/registry.js";
 import type { StoredBucket } from "../../../core/replica/stored-buckets.js";
 import { storedNameOf } from "../../../core/ring/generations.js";
@@ -14,6 +15,7 @@ export interface BackedUpBucket {
   readonly storedName: string;
   readonly placement: number;
   readonly lattice: AnyLattice;
+  readonly kind: Pick<BucketConfig, "type" | "cells" | "isAgreed">;
   /** False if the backup does not mention the name, so that the bucket has the defaults and probably no rows. */
   readonly isKnown: boolean;
 }
@@ -31,7 +33,13 @@ export function bucketInBackup(
   const storedName = storedNameOf(state?.topology.drops, name);
   const note = noted.find(({ bucket }) => bucket === storedName);
   if (note !== undefined)
-    return { storedName, placement: note.placement, lattice: latticeOf(note.type), isKnown: true };
+    return {
+      storedName,
+      placement: note.placement,
+      lattice: latticeOf(note.type),
+      kind: kindOf(note.type),
+      isKnown: true,
+    };
   const declared = state?.buckets.get(name);
   const ofTable = [...(state?.buckets ?? [])].find(([, { settings }]) => settings.dynamodb?.table === name);
   if (declared === undefined && ofTable !== undefined) return bucketInBackup(ofTable[0], state, noted);
@@ -39,10 +47,17 @@ export function bucketInBackup(
   if (logged === undefined) return undefined;
   const { placement, settings } = logged;
   const lattice = latticeOf(`${settings.type === ROW ? OF_CELLS : ""}${latticeNameOf(settings)}`);
-  return { storedName, placement, lattice, isKnown: declared !== undefined };
+  return { storedName, placement, lattice, kind: settings, isKnown: declared !== undefined };
 }
 
 const OF_CELLS = `${ROW} of `;
+
+function kindOf(noted: string): BackedUpBucket["kind"] {
+  const name = noted.replace(OF_CELLS, "");
+  const isAgreed = name === agreed.name;
+  const type = isAgreed ? "register" : name;
+  return name === noted ? { type, cells: undefined, isAgreed } : { type: ROW, cells: type, isAgreed };
+}
 
 function latticeOf(type: string): AnyLattice {
   const lattice = type === OF_CELLS + CLEARABLE_CELLS.name ? CLEARABLE_CELLS : latticeNamed(type.replace(OF_CELLS, ""));

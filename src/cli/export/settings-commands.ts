@@ -1,0 +1,87 @@
+/**
+ * The commands that give a bucket or a table its settings again. The lines of an export have only the values.
+ *
+ * Each command succeeds if it finds nothing to do, so the same ones serve a dropped bucket, one that the cluster file
+ * keeps, and another cluster. Settings in which the bucket follows its cluster are left out, so that it goes on doing so.
+ */
+import { CHANGEABLE, NO_TTL } from "../../core/config/bucket-overrides.js";
+import type { Definition } from "../../server/dynamodb/tables/definition.js";
+import { creationOf } from "../../server/dynamodb/tables/description.js";
+import type { BucketReport } from "../../server/http/reports/bucket-reports.js";
+import type { ClusterOptions } from "../connection/cluster.js";
+import { commandLine, say, shellWord } from "../output/terminal.js";
+
+type Settings = BucketReport["settings"];
+
+export interface BucketSettings {
+  readonly settings: Settings;
+  readonly defaults: Settings;
+  /** The path of the merge function. A running cluster tells only that there is one. */
+  readonly mergeFile?: string | undefined;
+}
+
+const INDEX_PREFIX = "indexes.";
+/** Without an endpoint, the AWS CLI would create the table at Amazon. So the shell refuses the command. */
+const AWS_ENDPOINT = `--endpoint-url "\${AWS_ENDPOINT_URL_DYNAMODB:?}"`;
+
+export function sayBucketCommands(bucket: string, known: BucketSettings, { config, node }: ClusterOptions): void {
+  const { settings, defaults, mergeFile } = known;
+  const agreed = settings.writes !== undefined;
+  // An override is set again after the creation. So a reset, and a program that creates the bucket, find what they did before.
+  const created = (name: string): string | undefined => settings[name]?.insteadOf ?? settings[name]?.value;
+  const unlessInherited = (name: string): string | undefined => {
+    const isOwn = name !== "replication" && ["file", "created"].includes(settings[name]?.origin ?? "");
+    return isOwn || created(name) !== defaults[name]?.value ? created(name) : undefined;
+  };
+  say(`before an import into a dropped bucket or another cluster, these commands give ${bucket} its settings:`);
+  say(
+    commandLine("bucket create", [bucket], {
+      type: created("type"),
+      cells: created("cells"),
+      writes: created("writes"),
+      replication: unlessInherited("replication"),
+      read: agreed ? undefined : unlessInherited("read"),
+      write: agreed ? undefined : unlessInherited("write"),
+      hedge: unlessInherited("hedge"),
+      "hedge-budget": unlessInherited("hedgeBudget"),
+      ttl: created("ttl") === NO_TTL ? undefined : created("ttl"),
+      coalesce: created("coalesce"),
+      "client-stamps": settings.clientStamps !== undefined,
+      feed: settings.feed !== undefined,
+      config,
+      node,
+    }),
+  );
+  const overrides = CHANGEABLE.filter((name) => settings[name]?.insteadOf !== undefined).map((name) => [
+    name === "hedgeBudget" ? "hedge-budget" : name,
+    settings[name]?.value,
+  ]);
+  if (overrides.length > 0)
+    say(commandLine("bucket set", [bucket], { ...Object.fromEntries(overrides), config, node }));
+  for (const [key, { value }] of Object.entries(settings)) {
+    if (key.startsWith(INDEX_PREFIX))
+      say(commandLine("index create", [bucket, key.slice(INDEX_PREFIX.length), value], { config, node }));
+  }
+  if (settings.merge === undefined) return;
+  const line = mergeFile === undefined ? "the same `merge`" : `\`merge: ${JSON.stringify(mergeFile)}\``;
+  say(`no command sets its merge function: ${bucket} needs an entry in cluster.yaml with its type and ${line}`);
+}
+
+/** A table gets a new bucket, and its typed indexes, only from DynamoDB's API. */
+export function sayTableCommands(table: Definition, hasFeed: boolean, { config, node }: ClusterOptions): void {
+  const { name: TableName, timeToLive } = table;
+  const aws = (command: string, input: object): string =>
+    `aws dynamodb ${command} ${AWS_ENDPOINT} --cli-input-json ${shellWord(JSON.stringify(input))}`;
+  say(`before an import with --table where ${TableName} is missing, these commands create the table:`);
+  say(aws("create-table", creationOf(table)));
+  if (timeToLive !== undefined) {
+    const TimeToLiveSpecification = { Enabled: true, AttributeName: timeToLive.attribute };
+    say(aws("update-time-to-live", { TableName, TimeToLiveSpecification }));
+  }
+  if (hasFeed) say(commandLine("bucket set", [TableName], { feed: "on", config, node }));
+}
+
+/** The values are exported all the same, so this is no failure. */
+export function sayUnknownSettings(name: string, reason: string): void {
+  say(`warning: the commands that give ${name} its settings cannot be shown: ${reason}`);
+}
