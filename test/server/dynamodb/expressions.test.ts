@@ -257,7 +257,7 @@ test("legacy parameters", () => {
   const update = read({ AttributeUpdates }).update as Update;
   assert.deepEqual(applyUpdate(update, { l: L(1), s: N(1) }), { l: L(1, 2), "m.n": N(1) });
   const deletion = read({ AttributeUpdates: { s: { Action: "DELETE" } } }).update as Update;
-  assert.deepEqual([update, deletion, updateOf("REMOVE s")].map(createsItem), [true, false, true]);
+  assert.deepEqual([update, deletion, updateOf("REMOVE s")].map(createsItem), [true, false, false]);
 });
 
 test("parameters that do not go together are refused", () => {

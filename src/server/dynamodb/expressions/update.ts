@@ -14,10 +14,13 @@ export function checkKeyUntouched(update: Update, keyNames: readonly string[]): 
   if (name !== undefined) throw invalidParameter(`Cannot update attribute ${name}. This attribute is part of the key`);
 }
 
-/** Every update creates a missing item, but for `AttributeUpdates` that only delete. */
-export function createsItem({ actions, isLegacy }: Update): boolean {
-  if (!isLegacy || actions.size === 0) return true;
-  return [...actions.values()].some((action) => "kind" in action && (action.kind === "SET" || action.kind === "ADD"));
+/** An update creates a missing item, unless it has actions and all of them only remove. */
+export function createsItem({ actions }: Update): boolean {
+  return actions.size === 0 || writesValue(actions);
+}
+
+function writesValue(node: PathTree<Action> | Action): boolean {
+  return node instanceof Map ? [...node.values()].some(writesValue) : node.kind === "SET" || node.kind === "ADD";
 }
 
 /** For an item that does not exist, `before` is its key. The caller checks the size of the result. */

@@ -3,7 +3,7 @@
  */
 import { type IndexQuery, matches } from "../../../core/indexes/terms.js";
 import { asBuffer, utf8 } from "../../../util/bytes.js";
-import { invalid } from "../errors.js";
+import { excerpt, invalid, invalidParameter } from "../errors.js";
 import { attributesIn } from "../expressions/condition.js";
 import { keyRangeOf, type SortCondition } from "../expressions/key-condition.js";
 import { QUERY_MEMBERS } from "../expressions/parameters.js";
@@ -13,7 +13,7 @@ import type { Call, Input, Output } from "../operation.js";
 import { flag, integer, structure, validate } from "../shapes.js";
 import type { KeyAttribute } from "../tables/table.js";
 import type { Cells } from "./cells.js";
-import { orderedKey, storedPartitionKey } from "./keys.js";
+import { namesProjectedBy, orderedKey, storedPartitionKey } from "./keys.js";
 import { readPage } from "./page.js";
 import { PAGE_MEMBERS, type Selection, selectionOf } from "./selection.js";
 import { indexSource, rangeSource, type SortBounds } from "./sources.js";
@@ -33,6 +33,7 @@ export async function query(cells: Cells, input: Input, call: Call): Promise<Out
   const sortKey = index?.sortKey ?? (table.sortKey ? [table.sortKey] : []);
   const range = keyRangeOf(expressions.keyCondition as Condition, partitionKey, sortKey);
   checkFilter(selection, [...partitionKey, ...sortKey]);
+  checkFilterIsProjected(selection);
 
   const partition = range.partition.map((value, at) =>
     index
@@ -78,6 +79,17 @@ function checkFilter({ request, filter }: Selection, key: readonly KeyAttribute[
   if (name === undefined) return;
   const member = "QueryFilter" in request ? "QueryFilter" : "Filter Expression";
   throw invalid(`${member} can only contain non-primary key attributes: Primary key attribute: ${name}`);
+}
+
+/** A global index would answer with an empty page, which hides the mistake. A local one filters whole items. */
+function checkFilterIsProjected({ table, index, filter }: Selection): void {
+  if (filter === undefined || !index?.isGlobal || index.projection.type === "ALL") return;
+  const shown = namesProjectedBy(table, index);
+  const hidden = [...new Set(attributesIn(filter))].filter((name) => !shown.includes(name));
+  if (hidden.length === 0) return;
+  throw invalidParameter(
+    `Secondary index ${index.name} does not project one or more filter attributes: [${excerpt(hidden.join(", "))}]`,
+  );
 }
 
 function checkStart({ start, index }: Selection, partition: readonly string[], wanted: IndexQuery): void {

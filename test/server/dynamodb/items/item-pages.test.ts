@@ -132,3 +132,25 @@ test("an index with several attributes is added to a full table, and leaves out 
     assert.match((await table.send(operation, wrong)).message ?? "", message);
   }
 });
+
+test("a Query of a global index refuses a filter on an attribute that is not projected", async () => {
+  const projection = { type: "INCLUDE", attributes: ["shown"] } as const;
+  const index = { ...globalIndex("global", [PK], [{ name: "due", type: "N" }]), projection };
+  const table = new SimTable({
+    sortKey: SK,
+    indexes: [index, { ...globalIndex("local", [PK], [...index.sortKey]), projection, isGlobal: false }],
+  });
+  await table.put({ ...keyOf("k", 1), due: { N: "1" }, shown: { N: "1" }, paid: { BOOL: true } });
+  const query = (IndexName: string, FilterExpression: string) =>
+    table.send("Query", { IndexName, ...where("pk = :0", { S: "k" }), FilterExpression });
+  assert.match(
+    (await query("global", "attribute_exists(paid) OR size(cart.goods) > shown OR paid = shown")).message ?? "",
+    /Secondary index global does not project one or more filter attributes: \[paid, cart\]/,
+  );
+  assert.equal((await query("global", "shown = sk")).Count, 1);
+  assert.equal((await query("local", "attribute_exists(paid)")).Count, 1);
+  assert.equal(
+    (await table.send("Scan", { IndexName: "global", FilterExpression: "attribute_exists(paid)" })).Count,
+    0,
+  );
+});

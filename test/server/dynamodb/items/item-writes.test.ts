@@ -227,3 +227,26 @@ test("capacity follows the larger item, and what changes in each index", async (
     assert.deepEqual(ConsumedCapacity, { TableName, CapacityUnits }, operation);
   }
 });
+
+test("an update that only removes creates no item, alone or in a transaction", async () => {
+  const table = new SimTable({});
+  const Key = keyOf("gone");
+  await table.put({ ...Key, user: { S: "ann" } });
+  await table.send("DeleteItem", { Key });
+  const phone = { ":phone": { SS: ["phone"] } };
+  for (const update of [
+    { UpdateExpression: "REMOVE lockedBy" },
+    { UpdateExpression: "REMOVE cart.coupon, tags[0]" },
+    { UpdateExpression: "DELETE devices :phone", ExpressionAttributeValues: phone },
+  ]) {
+    for (const ReturnValues of ["ALL_NEW", "UPDATED_NEW", "UPDATED_OLD"])
+      assert.deepEqual(await table.send("UpdateItem", { Key, ...update, ReturnValues }), {});
+    const TransactItems = [{ Update: { TableName, Key, ...update } }, { Update: add("other") }];
+    assert.deepEqual(await table.send("TransactWriteItems", { TransactItems }), {});
+    assert.deepEqual(await table.send("GetItem", { Key }), {});
+  }
+  assert.equal(await countOf(table, "other"), 3);
+  const adding = { UpdateExpression: "REMOVE lockedBy ADD devices :phone", ExpressionAttributeValues: phone };
+  await table.send("UpdateItem", { Key, ...adding });
+  assert.deepEqual((await table.send("GetItem", { Key })).Item, { ...Key, devices: phone[":phone"] });
+});
