@@ -13,19 +13,25 @@ const RECORD_KEY = ownKey("common-abilities");
 export function openCommonAbilities(storage: Storage, peerSettings: PeerSettings): CommonAbilities {
   const record = readOwnRecord(storage, RECORD_KEY);
   const noted = new Set(record === undefined ? [] : textOf(record)?.split(" "));
-  const tell = () => {
-    if (noted.size > 0) peerSettings.own = { ...peerSettings.own, commonAbilities: [...noted] };
+  const tell = (): void => {
+    peerSettings.own = { ...peerSettings.own, commonAbilities: [...noted] };
   };
-  tell();
+  const store = (): void => {
+    tell();
+    // The commit leaves with the next turn of the node, so before any row that needs the ability.
+    storage.commit([ownRecord(RECORD_KEY, utf8([...noted].join(" ")))], () => {});
+  };
+  if (noted.size > 0) tell();
   return {
     has: (ability, members) =>
       noted.has(ability) || members.some((member) => peerSettings.commonAbilitiesOf(member).includes(ability)),
     note(ability) {
       if (noted.has(ability)) return;
       noted.add(ability);
-      tell();
-      // The commit leaves with the next turn of the node, so before any row that needs the ability.
-      storage.commit([ownRecord(RECORD_KEY, utf8([...noted].join(" ")))], () => {});
+      store();
+    },
+    forget(ability) {
+      if (noted.delete(ability)) store();
     },
   };
 }

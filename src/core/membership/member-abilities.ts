@@ -28,6 +28,9 @@ const WATCHED = [
 ] as const satisfies readonly Ability[];
 
 export class MemberAbilities {
+  /** The members that lacked each ability when they were last connected. They lack it also while they restart. */
+  private readonly seenWithout = new Map<Ability, readonly NodeId[]>();
+
   constructor(private readonly parts: MemberAbilitiesParts) {}
 
   /** Called when a peer has come up, so that its abilities are known even if it goes down before they are needed. */
@@ -37,11 +40,22 @@ export class MemberAbilities {
 
   /** The members that have never been seen with this ability, or that have gone back to a release without it. */
   lacking(ability: (typeof WATCHED)[number]): NodeId[] {
-    const { can, hasHad, others, common } = this.parts;
+    const { hasHad, others, common } = this.parts;
+    const earlier = this.lastSeenWithout(ability);
     const unseen = others.filter((peer) => !hasHad(peer, ability));
-    if (unseen.length > 0 && common?.has(ability, others) !== true) return unseen;
-    common?.note(ability);
+    const isCommon = unseen.length === 0 || common?.has(ability, others) === true;
+    // Otherwise the note would vouch for a member that has gone back, when this node restarts while that one is down.
+    if (earlier.length > 0) common?.forget(ability);
+    else if (isCommon) common?.note(ability);
+    return isCommon ? earlier : others.filter((peer) => unseen.includes(peer) || earlier.includes(peer));
+  }
+
+  private lastSeenWithout(ability: Ability): NodeId[] {
+    const { can, others } = this.parts;
+    const before = this.seenWithout.get(ability);
     // A peer that is down names no abilities, whereas a connected one of 0.2.0 names "redis".
-    return others.filter((peer) => can(peer, "redis") && !can(peer, ability));
+    const now = others.filter((peer) => (can(peer, "redis") ? !can(peer, ability) : before?.includes(peer)));
+    this.seenWithout.set(ability, now);
+    return now;
   }
 }

@@ -13,6 +13,8 @@ export interface CommonAbilities {
   /** Whether this node has noted it, or one of these members has told so. */
   has(ability: Ability, members: readonly NodeId[]): boolean;
   note(ability: Ability): void;
+  /** Takes the note back, because a member has gone back to a release without the ability. */
+  forget(ability: Ability): void;
 }
 
 interface RedisPeersParts {
