@@ -6,6 +6,7 @@
  */
 
 import { hasKeysInBody, isInsideBucket, splitTarget } from "./address.js";
+import { BUCKET_NAME } from "./layout/parameters.js";
 import { ROUTES } from "./routes/admin.js";
 import { parametersOf, patternOf, type RequiredRole, type Route } from "./routes/route.js";
 
@@ -37,8 +38,8 @@ export function permissionFor(method: string | undefined, target: string): Permi
 function bucketOf(route: Route, path: string, queryText: string): string | undefined {
   const index = route.path.split("/").indexOf("{bucket}");
   if (index >= 0) return path.split("/")[index];
-  if (!parametersOf(route).some(([name]) => name === "bucket")) return undefined;
-  return new URLSearchParams(queryText).get("bucket") ?? undefined;
+  const [name] = parametersOf(route).find(([name, parameter]) => name === "bucket" || parameter === BUCKET_NAME) ?? [];
+  return name === undefined ? undefined : (new URLSearchParams(queryText).get(name) ?? undefined);
 }
 
 /** The part of the path from `start` to the next slash. The name of a bucket is never encoded. */

@@ -156,6 +156,16 @@ test("every route takes the tokens of its row, and refuses all others", () => {
   }
 });
 
+test("the administrator of a bucket may create it, and no other", () => {
+  const access = openAccess();
+  const statusOf = (grant: string, query: string) =>
+    refusalOf(access, TOKENS.get(grant), "POST", `/v1/buckets?${query}`)?.status;
+  assert.equal(statusOf("admin:users", "name=users&type=set"), undefined);
+  for (const query of ["name=carts", "name=carts&bucket=users", "type=set"])
+    assert.equal(statusOf("admin:users", query), 403, query);
+  assert.equal(statusOf("write:users", "name=users"), 403);
+});
+
 test("a refusal names what is missing", () => {
   const access = openAccess();
   const write = (token: string | undefined) => refusalOf(access, token, "PUT", "/v1/buckets/carts/keys/a?w=ONE");

@@ -66,7 +66,7 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
   /** The path as in OpenAPI, such as `/v1/tokens/{id}`. openapi/openapi.ts describes the names in braces. */
   readonly path: string;
-  /** The role that a token needs. If the path or the query has a `bucket`, this role in that bucket is enough. */
+  /** The role that a token needs. If the path or the query names a bucket, this role in that bucket is enough. */
   readonly role: RequiredRole;
   /** The name of the operation in generated clients. */
   readonly name: string;
