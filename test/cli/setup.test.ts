@@ -88,6 +88,17 @@ test("certs makes what is missing, renews what no longer fits, and keeps the res
   assert.deepEqual(fileWarnings(read(path), path), []);
 });
 
+test("certs without the key of the authority refuses a new node before it writes a file", async () => {
+  const path = written();
+  await issue(path);
+  for (const name of ["tls/ca.key", "tokens"]) rmSync(join(dirname(path), name));
+  writeFileSync(path, `cluster: shop\n${NODES.replace("db2", "db3")}\n${SECURITY}\n`);
+  const files = () => readdirSync(dirname(path), { recursive: true }).sort();
+  const before = files();
+  await assert.rejects(issue(path), /n2: .*ca\.key\) is not here/);
+  assert.deepEqual(files(), before);
+});
+
 test("a certificate in its last weeks is told and renewed", async () => {
   const path = written();
   const [first] = (await issue(path)).nodes as [NodeCertificate];

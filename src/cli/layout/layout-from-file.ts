@@ -6,7 +6,7 @@ import { replicationText } from "../../core/ring/ring.js";
 import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
 import { usage } from "../exit.js";
 
-interface Edit {
+export interface Edit {
   readonly verb: "add" | "remove" | "set";
   readonly query: Readonly<Record<string, string | undefined>>;
 }

@@ -20,7 +20,7 @@ import {
   say,
   table,
 } from "../output/terminal.js";
-import { editsForFile } from "./layout-from-file.js";
+import { type Edit, editsForFile } from "./layout-from-file.js";
 import { progressText, statusText } from "./layout-text.js";
 
 interface TraitOptions extends ClusterOptions {
@@ -90,6 +90,7 @@ export async function plan(options: ClusterOptions & { readonly fromFile?: boole
   const wishes = async () => editsForFile(loadConfig(configPath(options.config)), await ask("GET", "/v1/layout"));
   if (options.fromFile) {
     const edits = await wishes();
+    await checkNewNodes(ask, edits);
     await ask("DELETE", "/v1/layout/plan");
     for (const { verb, query } of edits) await ask("POST", `/v1/layout/${verb}`, query);
   }
@@ -107,6 +108,18 @@ export async function plan(options: ClusterOptions & { readonly fromFile?: boole
       say(`the cluster file describes another layout: ${next("plan --from-file", [], options)} stages it`);
   }
   return report.changes.length > 0 && report.obstacles.length > 0 ? EXIT.failure : EXIT.ok;
+}
+
+/**
+ * The edits of a file are refused if the cluster does not know a new node. One request for all new nodes finds that
+ * out while the earlier plan is still there. What it stages is dropped with that plan.
+ */
+async function checkNewNodes(ask: AskClusterLog, edits: readonly Edit[]): Promise<void> {
+  const node = edits.flatMap(({ verb, query }) => (verb === "add" ? query.node : [])).join();
+  if (node === "") return;
+  await ask("POST", "/v1/layout/add", { node }).catch((error: unknown) => {
+    if (!(error instanceof CommandFailure && error.message.includes("or staged, already"))) throw error;
+  });
 }
 
 function printPlan({ number, changes, nodes, moved, obstacles, warnings }: PlanReport, options: ClusterOptions): void {

@@ -65,6 +65,7 @@ export async function issueFiles(
   keepOutOfGit(config, tls, places, resolve(dirname(path)));
   const authority = await authorityOf(config.cluster, tls.ca, change, write);
   if (change === "remove-old") removeOld(places, tls.ca, authority, write);
+  if (authority.key === undefined) checkNothingToSign(config, places, tls.ca);
   // After all that may be refused: the token is shown only at the end.
   const { tokensFile } = config.security;
   const token = tokensFile === undefined || existsSync(tokensFile) ? undefined : newToken();
@@ -189,6 +190,14 @@ function removeOld(places: readonly NodeFiles[], ca: string, { certificate, key 
 }
 
 const NO_KEY = "the private key of the CA (ca.key) is not here: run this on the machine that has it";
+
+/** Refuses before the first file is written. The copies of `ca` in the folders of the hosts may still be outdated. */
+function checkNothingToSign(config: ClusterConfig, places: readonly NodeFiles[], ca: string): void {
+  for (const { node, tls } of places) {
+    const reason = troubleOf({ ...tls, ca: relative("", ca) }, namesOf(config, node));
+    if (reason !== undefined) throw failure(`${node.id}: ${reason}; ${NO_KEY}`);
+  }
+}
 
 async function certificateFor(
   config: ClusterConfig,

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ClusterLogApi } from "../../../src/core/cluster-log/log-api.js";
+import type { Layout } from "../../../src/core/ring/layout.js";
+import { stagedLayout } from "../../../src/core/ring/staging.js";
 import { RequestCall } from "../../../src/server/dynamodb/call.js";
 import { itemOperations } from "../../../src/server/dynamodb/items/operations.js";
 import type { Input, Operation } from "../../../src/server/dynamodb/operation.js";
@@ -12,10 +14,11 @@ import { TableCache } from "../../../src/server/dynamodb/tables/cache.js";
 import { Catalog } from "../../../src/server/dynamodb/tables/catalog.js";
 import { created, withTimeToLive } from "../../../src/server/dynamodb/tables/changes.js";
 import { Lifecycle } from "../../../src/server/dynamodb/tables/lifecycle.js";
-import { isSettled, localState } from "../../../src/server/dynamodb/tables/logged.js";
+import { isSettled, localState, unlessRefused } from "../../../src/server/dynamodb/tables/logged.js";
 import { CREATE_TABLE } from "../../../src/server/dynamodb/tables/requests.js";
 import { Sizes } from "../../../src/server/dynamodb/tables/sizes.js";
 import { Upkeep } from "../../../src/server/dynamodb/tables/upkeep.js";
+import { decide } from "../../../src/server/http/layout/deciding.js";
 import type { ReportSource } from "../../../src/server/http/reports/report-source.js";
 import { Edge, type ReadableMeter } from "../../../src/server/http/server/edge.js";
 import type { HttpRequest } from "../../../src/server/http/server/http-call.js";
@@ -99,6 +102,17 @@ simulated("a creation succeeds once its definition is stored, even if the cluste
   await n1.tables.create(table);
   assert.ok(!isSettled(localState(n1.edge), table));
   await n2.ask("PutItem", { TableName, Item: { id: { S: "a" } } });
+});
+
+simulated("a creation that the cluster log refuses leaves no definition", async ([n1]) => {
+  await n1.tables.create(definitionOf("First"));
+  // The new node never starts, so the cluster keeps fewer members than a new bucket would have replicas.
+  const { old } = localState(n1.edge).topology;
+  const members = [...old.members, { id: "n4", rack: "n4", datacenter: "dc1", capacity: 1 }];
+  const layout = stagedLayout(old, { ...old, members, placements: [{ replication: 4 }] }) as Layout;
+  unlessRefused(await decide(n1.tables, () => ({ kind: "plan", layout, dead: [] })));
+  await assert.rejects(n1.tables.create(definitionOf(TableName)), /cannot have tables/);
+  assert.equal((await n1.catalog().read(TableName)).table, undefined);
 });
 
 simulated("a node that has read an outdated definition does not undo a later one", async ([n1, n2]) => {

@@ -5,9 +5,9 @@
  * first, and `settle` then removes the definition. Any node may settle any table at any time, so a change whose node has
  * died is finished by the next request for that table, or by the upkeep.
  */
-import type { Command } from "../../../core/cluster-log/state.js";
+import { type Command, refusalOf } from "../../../core/cluster-log/state.js";
 import type { ClusterView } from "../../http/layout/cluster-view.js";
-import { decideForAll } from "../../http/layout/deciding.js";
+import { conflict, decideForAll, localViewOf } from "../../http/layout/deciding.js";
 import type { Edge } from "../../http/server/edge.js";
 import { DynamoError, invalid } from "../errors.js";
 import { Catalog, type Entry } from "./catalog.js";
@@ -40,6 +40,7 @@ export class Lifecycle {
     for (let isWritten = false; !isWritten; ) {
       const { table: present, version } = await this.settle(catalog, table.name);
       if (present !== undefined) throw new DynamoError("ResourceInUseException", `Table already exists: ${table.name}`);
+      await this.checkBucket(table);
       isWritten = await catalog.replace(table.name, version, table);
     }
     await this.tryToSettle(catalog, table.name);
@@ -98,6 +99,13 @@ export class Lifecycle {
     const entry = catalog && (await this.settle(catalog, name));
     if (catalog === undefined || entry?.table === undefined) throw noSuchTable(name);
     return { catalog, table: entry.table, version: entry.version };
+  }
+
+  /** A definition whose bucket the cluster log refuses would keep the name of its table taken. */
+  private async checkBucket({ bucket, name }: Definition): Promise<void> {
+    const view = unlessRefused(await localViewOf(this));
+    const refusal = refusalOf(view.state, bucketCreation(view, bucket, { table: name }));
+    if (refusal !== undefined) unlessRefused(conflict(refusal));
   }
 
   private async createCatalog(): Promise<Catalog> {

@@ -77,12 +77,16 @@ export const LAYOUT_ROUTES: readonly Route[] = [
           const died = call.query.node.filter((each) => hasDiedLeaving(view, each));
           const needed = indispensable(view.state, view.reports, died);
           if (needed.length > 0) return cannotGiveUp(needed);
+          // Giving up a node cannot be undone, so it waits until the removal of the others is known to be possible.
+          const others = [...ids].filter((id) => !died.includes(id));
+          const staged = staging(view, others.map(removal));
+          if (staged instanceof Problem) return staged;
           ids.delete(node);
           return view.state.topology.dead?.includes(node) ? undefined : { kind: "left", node, isDead: true };
         });
         if (view instanceof Problem) return view;
       }
-      return stage(call, () => [...ids].map((id) => ({ kind: "remove", id })));
+      return stage(call, () => [...ids].map(removal));
     },
   }),
   route({
@@ -196,18 +200,22 @@ function stage(
   call: RouteCall,
   editsFor: (view: ClusterView) => (LayoutEdit | Problem)[],
 ): Promise<LayoutReport | Problem> {
-  const choose = (view: ClusterView): Command | Problem | undefined => {
-    const { staged, topology } = view.state;
-    const edits = editsFor(view);
-    const refusal = edits.find((edit) => edit instanceof Problem);
-    if (refusal !== undefined || edits.length === 0) return refusal;
-    // Edits on top of a change that is cancelled later would bring it back.
-    if (topology.new !== undefined) return conflict(UNDER_WAY);
-    const wanted = applyLayoutEdits(staged ?? topology.old, edits as LayoutEdit[]);
-    if ("refusal" in wanted) return conflict(wanted.refusal);
-    return differencesOf(topology.old, wanted).length > 0 ? { kind: "stage", wanted } : staged && UNSTAGE;
-  };
-  return reported(decide(call, choose));
+  return reported(decide(call, (view) => staging(view, editsFor(view))));
+}
+
+function staging(view: ClusterView, edits: readonly (LayoutEdit | Problem)[]): Command | Problem | undefined {
+  const { staged, topology } = view.state;
+  const refusal = edits.find((edit) => edit instanceof Problem);
+  if (refusal !== undefined || edits.length === 0) return refusal;
+  // Edits on top of a change that is cancelled later would bring it back.
+  if (topology.new !== undefined) return conflict(UNDER_WAY);
+  const wanted = applyLayoutEdits(staged ?? topology.old, edits as LayoutEdit[]);
+  if ("refusal" in wanted) return conflict(wanted.refusal);
+  return differencesOf(topology.old, wanted).length > 0 ? { kind: "stage", wanted } : staged && UNSTAGE;
+}
+
+function removal(id: NodeId): LayoutEdit {
+  return { kind: "remove", id };
 }
 
 const UNDER_WAY = "a change is under way: `murmur layout status --wait` awaits its end, `murmur layout cancel` ends it";
