@@ -1,6 +1,9 @@
 /** `murmur layout`, `log` and `bucket` against the real routes, on a log whose entries are applied at once. */
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { MurmurClient } from "../../src/client/client.js";
 import { firstState } from "../../src/core/cluster-log/founding.js";
 import type { ClusterLogApi } from "../../src/core/cluster-log/log-api.js";
 import type { ProgressReport } from "../../src/core/cluster-log/next-command.js";
@@ -10,7 +13,7 @@ import { firstTopology } from "../../src/core/ring/topology.js";
 import type { StoreFacts } from "../../src/server/http/layout/cluster-view.js";
 import { Deadline } from "../eventually.js";
 import { configOf, startEdge } from "../server/http/harness.js";
-import { murmur } from "./harness.js";
+import { murmur, temporaryFolder } from "./harness.js";
 
 const MIB = 1024 * 1024;
 const IDS = ["n1", "n2", "n3", "n4", "n5"];
@@ -19,6 +22,7 @@ class InstantLog implements ClusterLogApi {
   state: ClusterState;
   readonly whyNoState = "";
   readonly alterRefusal = undefined;
+  releaseRefusal: ClusterLogApi["releaseRefusal"] = () => undefined;
   readonly leader = "n1";
   readonly voters = ["n1/a", "n2/a", "n3/a"] as const;
   hasMajority = true;
@@ -83,7 +87,7 @@ async function start(context: TestContext) {
     return `${code} ${stdout}${stderr}`;
   };
   const json = async (line: string) => JSON.parse((await run(`${line} --json`)).slice(2));
-  return { log, run, json };
+  return { log, run, json, port: edge.server.port };
 }
 
 test("a plan shows the fewest moves, and its commit is in the log with its operator", async (context) => {
@@ -241,6 +245,8 @@ test("a leaver that dies while the data move is given up the same way", async (c
   assert.match(await run("layout commit"), /^0 add n4 .*\nremove n3\ncommitted/);
   assert.match(await run("layout remove n3"), /^1 .*a change is under way/);
   log.stores.delete("n3");
+  assert.match(await run("layout remove n3 n1"), /^1 .*a change is under way/);
+  assert.deepEqual(log.state.topology.dead, []);
   for (let time = 0; time < 2; time++) assert.match(await run("layout remove n3"), /^0 given up as dead: n3/);
   assert.deepEqual(log.state.topology.dead, ["n3"]);
   for (const deadline = new Deadline(); log.enter({ kind: "next", aboveUs: 0 }); deadline.check());
@@ -285,4 +291,36 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
   assert.match(await run("bucket create users --ttl 1h"), /^0 /);
   assert.match(await run("bucket create users --writes agreed"), /^1 .*without `writes: agreed`, and `writes` never/);
   assert.deepEqual([...log.state.buckets.keys()], ["", "orders", "users"]);
+});
+
+test("a cluster file that is refused leaves the staged plan as it was", async (context) => {
+  const { log, run, port } = await start(context);
+  const file = join(temporaryFolder(), "cluster.yaml");
+  const planFor = (...ids: string[]) => {
+    const nodes = ids.map(
+      (id, at) => `  - { id: ${id}, rack: ${id}, host: 127.0.0.1, http: ${at === 0 ? port : at}, peer: ${20 + at} }`,
+    );
+    writeFileSync(file, `cluster: test\nnodes:\n${nodes.join("\n")}\n`);
+    return murmur(["layout", "plan", "--from-file", "--config", file]);
+  };
+  await run("layout add n5");
+  const { revision } = log.state;
+  assert.match((await planFor("n1", "n2", "n3", "n4", "n9")).stderr, /n9 has not connected/);
+  assert.equal(log.state.revision, revision);
+  for (const added of [["n4", "n5"], ["n4"]]) {
+    await planFor("n1", "n2", "n3", ...added);
+    assert.deepEqual(
+      log.state.staged?.members.map(({ id }) => id),
+      ["n1", "n2", "n3", ...added],
+    );
+  }
+});
+
+test("no bucket is created if the releases of the nodes do not allow its index", async (context) => {
+  const { log, port } = await start(context);
+  log.releaseRefusal = ({ kind }) => (kind === "alter" ? "an earlier release runs on n3" : undefined);
+  const db = new MurmurClient({ nodes: [`http://127.0.0.1:${port}`], onlyGivenNodes: true });
+  context.after(() => db.close());
+  await assert.rejects(db.createBucket("posts", { indexes: { byTag: ["tags[]"] } }), /an earlier release runs on n3/);
+  assert.deepEqual([...log.state.buckets.keys()], [""]);
 });

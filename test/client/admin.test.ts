@@ -1,11 +1,15 @@
 /** The client's calls that manage buckets and indexes, with a real node in this process. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import type { CreateBucketOptions } from "../../src/client/admin/types.js";
+import { murmur } from "../cli/harness.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 
 let node: OneNode;
 before(async () => {
-  node = await startOneNode("buckets: { hits: { type: counter }, locks: { writes: agreed } }");
+  node = await startOneNode(
+    "buckets: { hits: { type: counter }, locks: { writes: agreed }, fed: { feed: true }, unfed: { feed: false } }",
+  );
 });
 after(() => node.stop());
 
@@ -83,9 +87,32 @@ test("a change that cannot be made is refused as a whole", async () => {
     ["hits", undefined, /takes an object/],
     ["locks", { consistency: { write: "ONE" } }, /expected QUORUM/],
     ["locks", { ttl: 0 }, /ttl: expected/],
+    ["fed", { ttl: "1h", feed: false }, /has `feed: true`/],
+    ["unfed", { ttl: "1h", feed: true }, /has `feed: false`/],
     ["hist", { hedge: "p99" }, /there is no bucket hist/],
   ];
   for (const [bucket, options, message] of refusals)
     await assert.rejects(node.db.alterBucket(bucket, options as never), message);
+  const set = await murmur(["bucket", "set", "fed", "--ttl", "1h", "--feed", "off", "--node", node.url]);
+  assert.match(set.stderr, /has `feed: true`/);
   assert.deepEqual(await node.db.listBuckets(), listed);
+});
+
+test("a creation that is refused leaves neither a bucket nor a feed nor an index", async () => {
+  const { db } = node;
+  const numbered = (length: number) => Object.fromEntries(Array.from({ length }, (_, n) => [`by${n}`, [`f${n}`]]));
+  await db.createBucket("people", { indexes: { byCity: ["city"] } });
+  const state = async () => [await db.listBuckets(), (await db.listIndexes()).map(({ name }) => name)];
+  const before = await state();
+  const refusals: [bucket: string, options: CreateBucketOptions, message: RegExp][] = [
+    ["profiles", { type: "map", indexes: { byCity: ["city"] } }, /cannot have an index/],
+    ["profiles", { indexes: { byCity: ["city"], byTag: ["tags[0]"] } }, /reaches into an array/],
+    ["profiles", { feed: true, indexes: numbered(9) }, /at most 8 indexes, not 9/],
+    ["people", { feed: true, indexes: numbered(8) }, /at most 8 indexes, not 9/],
+    ["people", { feed: true, indexes: { byName: ["name"], byCity: ["town"] } }, /has an index byCity already/],
+    ["unfed", { feed: true }, /^(?!.*no feed yet).*has `feed: false`/],
+  ];
+  for (const [bucket, options, message] of refusals) await assert.rejects(db.createBucket(bucket, options), message);
+  assert.deepEqual(await state(), before);
+  assert.deepEqual(await db.createBucket("profiles", { indexes: { byCity: ["city"] } }), { changed: true });
 });

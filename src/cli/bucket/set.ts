@@ -4,9 +4,9 @@
 import { CHANGEABLE, type Changeable } from "../../core/config/bucket-overrides.js";
 import type { ChangedBucket } from "../../server/http/reports/bucket-reports.js";
 import type { SwitchedFeed } from "../../server/http/reports/layout-reports.js";
-import { openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
+import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
-import type { ClusterOptions } from "../connection/cluster.js";
+import type { ClusterOptions, ClusterRequest } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
 import { originText } from "./list.js";
@@ -39,7 +39,7 @@ export async function setBucket(given: string, options: SetOptions): Promise<Exi
   }
   const name = await bucketNamed(given, options);
   const ask = await openClusterLog(options, QUEUED_TIMEOUT_MS);
-  const set = hasSettings ? await ask<ChangedBucket>("PUT", `/v1/settings/${name}`, query) : undefined;
+  const set = hasSettings ? await changeSettings(ask, name, query, isOn) : undefined;
   const isNamed = (setting: Changeable) =>
     options[setting] !== undefined || reset === "all" || reset?.split(",").includes(setting);
   if (set !== undefined && !options.json) saySettings(set, CHANGEABLE.filter(isNamed));
@@ -47,6 +47,24 @@ export async function setBucket(given: string, options: SetOptions): Promise<Exi
   if (options.json) printJson({ ...set, ...feed, changed: Boolean(set?.changed || feed?.changed) });
   else if (feed !== undefined) say(`the feed of ${name} is ${isOn ? "on" : "off"} ${feed.changed ? "now" : "already"}`);
   return EXIT.ok;
+}
+
+/** Announces the switch of the feed, so that the settings stay as they are if that would be refused. */
+async function changeSettings(
+  ask: AskClusterLog,
+  name: string,
+  query: ClusterRequest["query"],
+  isFeedOn: boolean | undefined,
+): Promise<ChangedBucket> {
+  const path = `/v1/settings/${name}`;
+  if (isFeedOn === undefined) return await ask("PUT", path, query);
+  try {
+    return await ask("PUT", path, { ...query, checkFeed: isFeedOn ? "on" : "off" });
+  } catch (error) {
+    // Nodes before release 0.5.0 do not know the parameter.
+    if (!(error instanceof CommandFailure && error.message.includes("takes no parameter but"))) throw error;
+    return await ask("PUT", path, query);
+  }
 }
 
 function saySettings({ bucket, settings, changed }: ChangedBucket, names: readonly Changeable[]): void {

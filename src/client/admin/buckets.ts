@@ -61,7 +61,11 @@ export async function createBucket(
     coalesce: ttlOf(coalesce),
   };
   const query = { name, ...fixed, ...changeableQuery(call, options), feed: feed || undefined };
-  const changes = [(await call.ask<{ created: boolean }>("POST", "/v1/buckets", "created", query)).created];
+  const fieldTexts = Object.fromEntries(indexes.map(([index, fields]) => [index, fields.join(",")]));
+  const checks = { checkIndexes: indexes.length === 0 ? undefined : JSON.stringify(fieldTexts) };
+  const changes = [
+    (await call.askFirst<{ created: boolean }>("POST", "/v1/buckets", "created", query, checks)).created,
+  ];
   await call.learn();
   for (const [index, fields] of indexes) changes.push(await addIndex(call, name, index, fields));
   for (const [index] of indexes) await untilBuilt(call, name, index);
@@ -81,7 +85,8 @@ export async function alterBucket(parts: ClientParts, name: string, options: Alt
   const query = { ...changeableQuery(call, options), reset: String(reset) || undefined };
   const answers: AdminResult[] = [];
   if (Object.values(query).some((value) => value !== undefined)) {
-    answers.push(await call.ask<AdminResult>("PUT", `/v1/settings/${name}`, "changed", query));
+    const checks = feed === undefined ? {} : { checkFeed: feed ? "on" : "off" };
+    answers.push(await call.askFirst<AdminResult>("PUT", `/v1/settings/${name}`, "changed", query, checks));
   }
   if (feed !== undefined)
     answers.push(await call.ask<AdminResult>(feed ? "PUT" : "DELETE", `/v1/feeds/${name}`, "changed"));

@@ -5,7 +5,7 @@
 import { nearestName } from "../../util/text.js";
 import { countdown, learnNow, parsedAnswer } from "../cluster-call.js";
 import type { HttpAnswer, HttpRequest } from "../connection/messages.js";
-import { badRequest, promised } from "../errors.js";
+import { badRequest, MurmurError, promised } from "../errors.js";
 import { shown } from "../json.js";
 import { queryOf } from "../listing.js";
 import { begin, type Call } from "../operation.js";
@@ -17,6 +17,7 @@ import type { AdminOptions } from "./types.js";
 export type Query = Parameters<typeof queryOf>[0];
 
 const TIMEOUT_MS = 60_000;
+const UNKNOWN_PARAMETER = /takes no parameter but/;
 
 /** Throws unless `given` is an object with only these names. */
 export function checkNames(place: string, given: unknown, names: readonly string[]): void {
@@ -52,7 +53,13 @@ export class AdminCall {
   }
 
   /** Resolves to the first answer that has the field `expected`. */
-  ask<Answer>(method: HttpRequest["method"], path: string, expected: keyof Answer, query: Query = {}): Promise<Answer> {
+  ask<Answer>(
+    method: HttpRequest["method"],
+    path: string,
+    expected: keyof Answer,
+    query: Query = {},
+    hasFallback = false,
+  ): Promise<Answer> {
     const isWrite = method !== "GET";
     const target = [path, queryOf(query)].filter(Boolean).join("?");
     const request: Call["request"] = () => ({
@@ -63,7 +70,7 @@ export class AdminCall {
     });
     return promised((resolve, onFailed) => {
       const take: Call["take"] = (answer, from) => {
-        if (answer.status !== 200) return this.refusalOfOldNode(answer, from.url) ?? false;
+        if (answer.status !== 200) return this.refusalOfOldNode(answer, from.url, hasFallback) ?? false;
         const json = parsedAnswer(answer.body);
         if (json === undefined || !(expected in json)) return false;
         resolve(json as Answer);
@@ -85,6 +92,26 @@ export class AdminCall {
     });
   }
 
+  /**
+   * The first change of a call with several. `checks` are the parameters that announce the later ones, so that the node
+   * refuses the call before it has changed anything. Nodes before release 0.5.0 do not know them, and are asked without.
+   */
+  async askFirst<Answer>(
+    method: HttpRequest["method"],
+    path: string,
+    expected: keyof Answer,
+    query: Query,
+    checks: Query,
+  ): Promise<Answer> {
+    if (queryOf(checks) === "") return await this.ask(method, path, expected, query);
+    try {
+      return await this.ask(method, path, expected, { ...query, ...checks }, true);
+    } catch (error) {
+      if (!(error instanceof MurmurError && UNKNOWN_PARAMETER.test(error.detail))) throw error;
+      return await this.ask(method, path, expected, query);
+    }
+  }
+
   pause(delayMs: number): Promise<void> {
     return pause(this.parts.world, delayMs, this.options.signal);
   }
@@ -97,9 +124,14 @@ export class AdminCall {
   }
 
   /** During a rolling upgrade another node may have the route already. */
-  private refusalOfOldNode({ status, body }: HttpAnswer, node: string): AttemptFailure | undefined {
+  private refusalOfOldNode(
+    { status, body }: HttpAnswer,
+    node: string,
+    hasFallback: boolean,
+  ): AttemptFailure | undefined {
     const { detail: said } = (parsedAnswer(body) ?? {}) as { detail?: unknown };
-    if (status !== 405 && !/^no such path|takes no parameter but/.test(String(said))) return undefined;
+    const lacksParameter = !hasFallback && UNKNOWN_PARAMETER.test(String(said));
+    if (status !== 405 && !String(said).startsWith("no such path") && !lacksParameter) return undefined;
     const detail = `${node} runs a release that cannot do this ${this.name}: upgrade all nodes`;
     return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
   }

@@ -151,7 +151,7 @@ export class ClusterLog {
     return this.releaseRefusal({ kind: "alter", changes: [] });
   }
 
-  private releaseRefusal(command: Command): string | undefined {
+  releaseRefusal(command: Command): string | undefined {
     if (this.state === undefined) return command.kind === "alter" ? this.whyNoState : undefined;
     return releaseRefusal({ ...this.parts, topology: this.state.topology, up: this.nodes() }, command);
   }

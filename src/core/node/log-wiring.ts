@@ -89,6 +89,7 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
     get alterRefusal() {
       return log.alterRefusal;
     },
+    releaseRefusal: (command) => log.releaseRefusal(command),
     get leader() {
       return log.leader;
     },

@@ -108,6 +108,16 @@ async function assertTransactions(nodes: readonly TestNode[], when: string): Pro
   for (const node of nodes) assert.deepEqual(await transactAt(node, `${node.id} ${when}`), [true, 1, 1]);
 }
 
+/** Our client announces the indexes of a new bucket by a parameter that earlier nodes refuse. */
+async function assertCreatesIndexedBucket({ url }: TestNode): Promise<void> {
+  const db = new MurmurClient({ nodes: [url], onlyGivenNodes: true, timeoutMs: 20_000 });
+  try {
+    assert.deepEqual(await db.createBucket("indexed", { indexes: { byCity: ["city"] } }), { changed: true });
+  } finally {
+    await db.close();
+  }
+}
+
 /** Old nodes and upgraded ones both say what is missing. */
 async function assertNoTransactions(nodes: readonly TestNode[]): Promise<void> {
   const refusal = { code: "unavailable", message: /upgrade|release/, mayHaveApplied: false };
@@ -147,6 +157,7 @@ for (const release of RELEASES) {
       const programs = [...working, single];
       const { launch } = nodes[2] as TestNode;
       await underLoad(programs);
+      if (release.hasTransactions) await assertCreatesIndexedBucket(nodes[0] as TestNode);
       // The first release with backups has no cluster log that could define a bucket.
       if (release.hasAgreement && !release.hasLog) await assertBackupExports(release, cluster.file, single);
       for (const node of nodes) {

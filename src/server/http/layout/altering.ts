@@ -11,6 +11,7 @@ import {
   declaredFields,
 } from "../../../core/config/bucket-features.js";
 import { Problem } from "../problem.js";
+import { tableCommandRefusal } from "../table-buckets.js";
 import type { ClusterView } from "./cluster-view.js";
 import { conflict, type Decider, decideForAll } from "./deciding.js";
 
@@ -32,6 +33,20 @@ export function alterBucket(
     const changes = chosen.filter((change) => !isInEffect(featuresIn(view, change.bucket), change));
     return changes.length === 0 ? undefined : { kind: "alter", changes };
   });
+}
+
+/**
+ * Why `alterBucket` would refuse these changes now. A call with several steps asks before its first one, so that it is
+ * refused as a whole. The bucket need not exist yet.
+ */
+export function laterRefusal(call: Decider, view: ClusterView, chosen: readonly FeatureChange[]): Problem | undefined {
+  const changes = chosen.filter((change) => !isInEffect(featuresIn(view, change.bucket), change));
+  const command = { kind: "alter", changes } as const;
+  const refusal =
+    chosen.map((change) => refusalOf(view, change)).find((each) => each !== undefined) ??
+    tableCommandRefusal(view.state, command) ??
+    (changes.length === 0 ? undefined : call.edge.reports.clusterLog()?.releaseRefusal(command));
+  return refusal === undefined ? undefined : conflict(refusal);
 }
 
 export function featuresIn({ state }: ClusterView, bucket: string): BucketFeatures {

@@ -13,6 +13,7 @@ import { fixedCountOf } from "../../../core/config/cluster.js";
 import { totalOf } from "../../../core/ring/missing-copies.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
+import { laterRefusal } from "../layout/altering.js";
 import { bucketReport } from "../layout/bucket-origins.js";
 import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
 import { conflict, decideForAll, localViewOf } from "../layout/deciding.js";
@@ -23,7 +24,10 @@ import { BUCKETS, type BucketsReport, CHANGED_BUCKET, type ChangedBucket } from 
 import { mayExist } from "./drop-bucket.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
-type Change = GivenSettings & { readonly reset: readonly Changeable[] | "all" };
+type Change = GivenSettings & {
+  readonly reset: readonly Changeable[] | "all";
+  readonly checkFeed: "feed-on" | "feed-off" | undefined;
+};
 
 const NAMES = CHANGEABLE.join(", ");
 
@@ -35,6 +39,17 @@ const RESET: Parameter<Change["reset"]> = {
     const names = text.split(",").map((name) => name.trim()) as Changeable[];
     const unknown = names.find((name) => !CHANGEABLE.includes(name));
     return unknown === undefined ? names : badRequest(`reset takes ${NAMES} or all, not ${quoted(unknown)}`);
+  },
+};
+
+const CHECK_FEED: Parameter<Change["checkFeed"]> = {
+  description: "on or off: the caller will switch the feed next. The change is refused if that would be.",
+  schema: { type: "string", enum: ["on", "off"] },
+  parse([text]) {
+    if (text === undefined) return undefined;
+    return text === "on" || text === "off"
+      ? `feed-${text}`
+      : badRequest(`checkFeed takes on or off, not ${quoted(text)}`);
   },
 };
 
@@ -55,7 +70,7 @@ export const BUCKET_ROUTES: readonly Route[] = [
     name: "alterBucket",
     summary: "Overrides settings of a bucket at all nodes, or resets them. Those that are not named stay as they are.",
     subject: "a change of a bucket",
-    parameters: { ...CHANGEABLE_SETTINGS, reset: RESET },
+    parameters: { ...CHANGEABLE_SETTINGS, reset: RESET, checkFeed: CHECK_FEED },
     answer: { schema: CHANGED_BUCKET },
     problems: ["bad-request", "forbidden", "conflict", "bucket-dropped", "unavailable"],
     handle: changeBucket,
@@ -103,6 +118,8 @@ async function changeBucket(call: RouteCall<Change>): Promise<ChangedBucket | Pr
     }
     const overrides = overridesAfter(before, name, query);
     if (overrides instanceof Problem) return overrides;
+    const refusal = query.checkFeed && laterRefusal(call, before, [{ kind: query.checkFeed, bucket: name }]);
+    if (refusal !== undefined) return refusal;
     changed = !isDeepStrictEqual(overrides, before.state.buckets.get(name)?.overrides ?? {});
     if (!changed) return undefined;
     const { buckets, defaults } = edge.reports.cluster();

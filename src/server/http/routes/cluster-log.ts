@@ -7,10 +7,11 @@ import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
 import { CHANGEABLE, changeableOf, settingText } from "../../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
+import { indexesFault, indexFault } from "../../../core/config/index-definition.js";
 import { replicationText } from "../../../core/ring/ring.js";
 import { declarationOf } from "../../cluster-file/bucket-declaration.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
-import { featuresIn } from "../layout/altering.js";
+import { featuresIn, laterRefusal } from "../layout/altering.js";
 import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
 import { clusterLogOf, conflict, decideForAll, operatorOf, problemOfOutcome } from "../layout/deciding.js";
 import { entriesOf } from "../layout/history.js";
@@ -18,7 +19,24 @@ import { asInFile, BUCKET_NAME, CHANGEABLE_SETTINGS, REPLICATION, setting } from
 import { badRequest, Problem } from "../problem.js";
 import { CLUSTER_LOG, type ClusterLogReport, CREATED_BUCKET } from "../reports/layout-reports.js";
 import { switchFeed } from "./feeds.js";
-import { flagParameter, LIMIT, type Route, route } from "./route.js";
+import { flagParameter, LIMIT, type Parameter, type Route, type RouteCall, route } from "./route.js";
+
+type Indexes = ReadonlyMap<string, readonly string[]>;
+
+const CHECK_INDEXES: Parameter<Indexes> = {
+  description:
+    "The indexes that the caller will create next, as a JSON object of names and their fields. The bucket is refused if one of them would be.",
+  schema: { type: "string", examples: ['{"byEmail":"email","byCustomer":"customer.id,-createdAt"}'] },
+  parse([text = "{}"]) {
+    const entries = entriesOfJson(text);
+    if (entries?.every(([, fields]) => typeof fields === "string") !== true) {
+      return badRequest('checkIndexes takes names and fields as JSON, such as {"byEmail":"email"}');
+    }
+    const indexes = new Map(entries.map(([name, fields]) => [name, String(fields).split(",")]));
+    const mistake = [...indexes].map(([name, fields]) => indexFault(name, fields)).find(Boolean);
+    return mistake === undefined ? indexes : badRequest(mistake);
+  },
+};
 
 export const CLUSTER_LOG_ROUTES: readonly Route[] = [
   route({
@@ -68,11 +86,12 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
       coalesce: setting("How long increments of counters wait for others."),
       clientStamps: flagParameter("clientStamps", "true: clients may set the timestamps of their writes."),
       feed: flagParameter("feed", "true: the bucket has a feed of its changes."),
+      checkIndexes: CHECK_INDEXES,
     },
     answer: { schema: CREATED_BUCKET, description: "It is there." },
     problems: ["bad-request", "forbidden", "conflict", "unavailable"],
     async handle(call) {
-      const { name, read, write, hedge, hedgeBudget, ttl, feed, ...others } = call.query;
+      const { name, read, write, hedge, hedgeBudget, ttl, feed, checkIndexes, ...others } = call.query;
       const written = { ...others, ...asInFile({ read, write, hedge, hedgeBudget, ttl }) };
       const refusal = feed ? call.edge.reports.clusterLog()?.alterRefusal : undefined;
       if (refusal !== undefined && refusal !== BEING_FOUNDED) return conflict(refusal);
@@ -83,9 +102,11 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
       const view = await decideForAll(call, (view) => {
         const rules = { defaults: settingsOf(view, ""), limits: call.edge.limits };
         const settings = newBucket(written, rules, view.state.topology.old.members);
-        const command = typeof settings === "string" ? badRequest(settings) : creation(view, name, settings);
+        if (typeof settings === "string") return badRequest(settings);
+        const command = creation(view, name, settings);
+        if (command instanceof Problem) return command;
         created = command !== undefined;
-        return command;
+        return featuresRefusal(call, view, name, settings) ?? command;
       });
       if (view instanceof Problem) return view;
       const switched = feed ? await switchFeed(call, name, true) : undefined;
@@ -99,6 +120,30 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     },
   }),
 ];
+
+function entriesOfJson(text: string): [name: string, value: unknown][] | undefined {
+  try {
+    const json: unknown = JSON.parse(text);
+    return typeof json === "object" && json !== null && !Array.isArray(json) ? Object.entries(json) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Why a bucket with these settings would not get the feed and the indexes that follow its creation. */
+function featuresRefusal(
+  call: RouteCall<{ readonly feed: boolean; readonly checkIndexes: Indexes }>,
+  view: ClusterView,
+  bucket: string,
+  settings: BucketConfig,
+): Problem | undefined {
+  const { feed, checkIndexes } = call.query;
+  const present = featuresIn(view, bucket).indexes.map(({ name, fields }) => [name, fields] as const);
+  const fault = checkIndexes.size === 0 ? undefined : indexesFault(settings, new Map([...present, ...checkIndexes]));
+  if (fault !== undefined) return conflict(`${bucket}: ${fault}`);
+  const indexes = [...checkIndexes].map(([name, fields]) => ({ kind: "create-index", bucket, name, fields }) as const);
+  return laterRefusal(call, view, feed ? [{ kind: "feed-on", bucket }, ...indexes] : indexes);
+}
 
 function reportOf(node: string, log: ClusterLogApi, limit: number): ClusterLogReport {
   const entries = entriesOf(log.history()).slice(-limit);
