@@ -14,6 +14,16 @@
 import { assert } from "../util/assert.js";
 import type { Cancel, Clock, Lane, NodeId, Storage, StorageError, Transport, World, Write } from "./ports.js";
 
+const thrownInTurns = new WeakSet<object>();
+
+/**
+ * Whether an exception has broken off a turn. The node's state may then be half changed, so whoever catches such an
+ * exception must throw it on, and the process ends.
+ */
+export function hasBrokenTurn(thrown: unknown): boolean {
+  return thrown instanceof Object && thrownInTurns.has(thrown);
+}
+
 export class Turn {
   private running = false;
   private readonly localQueue: Array<() => void> = [];
@@ -34,13 +44,19 @@ export class Turn {
 
   /** Runs one input from outside as a turn. Within a turn use `later`. */
   run<Result>(input: () => Result): Result {
-    assert(!this.running, "a port or an edge called back inside a turn");
-    this.running = true;
-    const result = input();
-    while (this.localQueue.length > 0) this.localQueue.shift()?.();
-    this.running = false;
-    this.raw.storage.release();
-    this.raw.transport.release();
+    let result: Result;
+    try {
+      assert(!this.running, "a port or an edge called back inside a turn");
+      this.running = true;
+      result = input();
+      while (this.localQueue.length > 0) this.localQueue.shift()?.();
+      this.running = false;
+      this.raw.storage.release();
+      this.raw.transport.release();
+    } catch (thrown) {
+      if (thrown instanceof Object) thrownInTurns.add(thrown);
+      throw thrown;
+    }
     while (this.answers.length > 0) this.answers.shift()?.();
     return result;
   }

@@ -4,9 +4,10 @@
  */
 
 import { readStateRecord } from "../core/cluster-log/records.js";
+import type { ClusterState } from "../core/cluster-log/state.js";
 import { type ClusterConfig, latticeNameOf } from "../core/config/cluster.js";
 import { rulesText } from "../core/membership/shared-settings.js";
-import { asAtFirst, contradictions, type StartRefusal } from "../core/node/live-config.js";
+import { asAtFirst, contradictions, isMade, type StartRefusal } from "../core/node/live-config.js";
 import { type Storage, StorageDamage, type Write } from "../core/ports.js";
 import { ownKey, ownRecord, readOwnRecord, SPACE } from "../core/replica/rows.js";
 import {
@@ -148,7 +149,7 @@ function bucketMismatches(storage: Readable, file: ClusterConfig, first: Layout)
   return [
     ...(state === undefined ? [] : contradictions(file, first, state)),
     ...(hidden === undefined ? [] : [{ at: ["redis", "keys"], sentence: hidden }]),
-    ...changedBuckets(storage, asAtFirst(file, first, state), first),
+    ...changedBuckets(storage, asAtFirst(file, first, state), first, state),
   ];
 }
 
@@ -167,8 +168,16 @@ export function storedLayout(storage: Pick<Storage, "durable">): Layout | "damag
  * Compares the type and the replication of buckets with those of their stored rows. Returns a refusal for each
  * bucket whose rows could not be read or found any more.
  */
-export function changedBuckets(storage: Readable, config: ClusterConfig, { placements }: Layout): StartRefusal[] {
+export function changedBuckets(
+  storage: Readable,
+  config: ClusterConfig,
+  { placements }: Layout,
+  state?: ClusterState,
+): StartRefusal[] {
   return presentBuckets(storage).flatMap(({ bucket, type, placement }) => {
+    // No file changes the type of such a bucket. The node removes the rows that do not fit: see bucket-purge.ts.
+    const logged = state?.buckets.get(bucket);
+    if (isMade(logged) && logged.placement === placement) return [];
     const declared = config.buckets.get(bucket) ?? config.defaults;
     const stored = placements[placement]?.replication ?? declared.replication;
     const was = `${inWordsOfFile(type)} with replication ${replicationText(stored)}`;

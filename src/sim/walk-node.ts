@@ -26,7 +26,7 @@ import { SimMeter } from "./meter.js";
 import type { WalkStorage } from "./walk-storage.js";
 
 const YES = () => true;
-const SOUND_REPLICA = { isForgotten: () => false, hasRoomFor: YES, onDamaged: () => {} };
+const SOUND_REPLICA = { isForgotten: () => false, hasShapeOfBucket: () => true, hasRoomFor: YES, onDamaged: () => {} };
 const AGREED = latticeNamed("agreed") as AnyLattice;
 export const SKEW_MS = 10;
 export const LIMITS: Limits = {

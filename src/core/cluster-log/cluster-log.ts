@@ -282,7 +282,13 @@ export class ClusterLog {
     }
   }
 
-  propose(command: Command, after: number, by: string, done: (outcome: ProposalOutcome) => void): void {
+  propose(
+    command: Command,
+    after: number,
+    by: string,
+    done: (outcome: ProposalOutcome) => void,
+    isWanted = () => true,
+  ): void {
     if (command.kind === "cancel" && command.aboveUs === undefined) return this.cancel(after, by, done);
     const refusal = this.releaseRefusal(command);
     if (refusal !== undefined) return done({ kind: "refused", message: refusal });
@@ -290,7 +296,8 @@ export class ClusterLog {
     const attempt = () => {
       const outcome = this.outcomeOf(decision);
       if (outcome !== undefined) done(outcome);
-      else if (this.leader !== undefined && this.oldReleases().length === 0) this.tell(this.leader, decision);
+      else if (this.leader !== undefined && this.oldReleases().length === 0 && isWanted())
+        this.tell(this.leader, decision);
       return outcome !== undefined;
     };
     this.wait(attempt, () => {

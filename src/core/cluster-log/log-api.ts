@@ -33,8 +33,17 @@ export interface ClusterLogApi {
   readonly voters: readonly VoterId[];
   /** The latest entries, the oldest first. */
   history(): readonly HistoryEntry[];
-  /** Proposes a command in the name of `by`. `after` is the revision of the state on which the command was decided. */
-  propose(command: Command, after: number, by: string, done: (outcome: ProposalOutcome) => void): void;
+  /**
+   * Proposes a command in the name of `by`. `after` is the revision of the state on which the command was decided. The
+   * command is sent to each new leader, but only while `isWanted` says so.
+   */
+  propose(
+    command: Command,
+    after: number,
+    by: string,
+    done: (outcome: ProposalOutcome) => void,
+    isWanted?: () => boolean,
+  ): void;
   /** Reads the state with all that was committed before the call; undefined if no majority answers. */
   read(done: (state: ClusterState | undefined) => void): void;
   /** Asks all nodes that are up how far they are, also those that wait to be added. It needs no majority. */

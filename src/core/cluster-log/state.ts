@@ -92,7 +92,7 @@ export type Command =
       readonly name: string;
       readonly settings: BucketConfig;
       readonly placementInFile?: number;
-      /** Set for a random name, which has no rows yet and is never used again. Its drop leaves nothing for ever. */
+      /** Set for a name that has no rows yet. It gets a numbered generation, and its drop leaves nothing for ever. */
       readonly isDisposable?: true;
     }
   | DropCommand;

@@ -20,6 +20,7 @@ import { BEHIND_ALL_SORTS, ClearMark, type SortRange } from "../crdt/clear-mark.
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
 import type { MessageOf, Refused } from "../rpc/messages.js";
+import type { Checked } from "./coordinator.js";
 import {
   type CoordinatorParts,
   type Failed,
@@ -48,7 +49,7 @@ export interface ClearParts extends CoordinatorParts {
   readonly memberAbilities: { lacking(ability: "clear"): readonly NodeId[] };
 }
 
-export interface ClearRequest {
+export interface ClearRequest extends Checked {
   readonly bucket: string;
   readonly key: Uint8Array;
   /** The first sort key of the range. Without it the range begins with the key's first cell. */

@@ -205,7 +205,16 @@ export function refusalOf(
   return unknown === undefined ? undefined : failureBeforeSending("unavailable", level, unknown);
 }
 
-export interface ReadRequest {
+/** A request that was checked against the settings of its buckets, and may have waited since. */
+export interface Checked {
+  /**
+   * The step of the topology at the time of the checks. The node refuses the request if its bucket has been dropped, or
+   * has got another type, after that step. Default: the present step.
+   */
+  readonly checkedAtStep?: number | undefined;
+}
+
+export interface ReadRequest extends Checked {
   readonly bucket: string;
   /** The partition key's bytes (UTF-8). */
   readonly key: Uint8Array;
@@ -247,7 +256,7 @@ export interface MergedState {
   readonly createdAtUs: number;
 }
 
-export interface WriteRequest {
+export interface WriteRequest extends Checked {
   readonly bucket: string;
   readonly key: Uint8Array;
   readonly sort?: Uint8Array | undefined;

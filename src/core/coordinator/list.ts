@@ -33,6 +33,7 @@ import {
 import type { Refused, ScanPage, ScanReply } from "../rpc/messages.js";
 import type { Allowance } from "./allowance.js";
 import { type BatchingParts, batch, withSharedMessages } from "./batch.js";
+import type { Checked } from "./coordinator.js";
 import {
   type CoordinatorParts,
   EXPIRIES_AT_ONCE_MAX,
@@ -153,7 +154,7 @@ export interface ListPosition {
   readonly sort: Uint8Array;
 }
 
-export interface ListRequest {
+export interface ListRequest extends Checked {
   readonly bucket: string;
   readonly after: ListPosition | undefined;
   /**

@@ -38,6 +38,7 @@ import { AnswerAges } from "../replica/entry-age.js";
 import { isSpan, positionAfter, positionBehindKey, rowWithSort, sortOfRow } from "../replica/rows.js";
 import type { Entry, Range, RangePage, RangeReply, Refused, Span } from "../rpc/messages.js";
 import type { Allowance } from "./allowance.js";
+import type { Checked } from "./coordinator.js";
 import {
   type CoordinatorParts,
   EXPIRIES_AT_ONCE_MAX,
@@ -322,7 +323,7 @@ class RangePagePath extends RepairingRead<Range["kind"], Row<unknown>, MergedPag
   }
 }
 
-export interface RangeRequest {
+export interface RangeRequest extends Checked {
   readonly bucket: string;
   readonly key: Uint8Array;
   /** The first sort key of the range. Without it the range begins with the key's first cell. */

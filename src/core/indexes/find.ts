@@ -41,7 +41,8 @@ export interface FindParts extends IndexScanParts {
   readonly lostData: Pick<LostData, "covers" | "coversAnyOf">;
 }
 
-export interface FindRequest extends Pick<ReadRequest, "bucket" | "level" | "deadlineMs" | "hedge" | "allowance"> {
+export interface FindRequest
+  extends Pick<ReadRequest, "bucket" | "level" | "deadlineMs" | "hedge" | "allowance" | "checkedAtStep"> {
   /** The name of the index. */
   readonly index: string;
   /** A query that `queryFault` has accepted. */

@@ -4,21 +4,31 @@
  */
 
 import { assert } from "../../util/assert.js";
+import { kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
 import { type BucketConfig, type ClusterConfig, latticeNameOf } from "../config/cluster.js";
-import { type AnyLattice, CLEARABLE_CELLS, latticeNamed } from "../crdt/registry.js";
+import { type AnyLattice, CLEARABLE_CELLS, latticeNamed, ROW } from "../crdt/registry.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { RedisPeers } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
-import { awaitsFence, type Drops, isDropped, isForgotten, publicNameOf, storedNameOf } from "../ring/generations.js";
+import { awaitsFence, isDropped, isForgotten, publicNameOf, storedNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
+import { isMade } from "./live-config.js";
 import { justDroppedText } from "./stored-names.js";
 
 export interface Buckets {
   readonly latticeOf: (bucket: string) => AnyLattice;
+  /** Whether the rows of a bucket have sort keys; undefined for a dropped generation, whose settings are not kept. */
+  readonly hasCells: (bucket: string) => boolean | undefined;
+  /** Whether the cluster log decides the type of a present bucket, so that no mistake in a cluster file can change it. */
+  readonly hasLoggedType: (bucket: string) => boolean;
   /** Returns why a bucket cannot be used now, or undefined if it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** The same for clients' requests, which a closed generation refuses too. */
   readonly requestRefusal: (bucket: string) => string | undefined;
+  /** Why a request that was checked at this step of the topology no longer fits its bucket; undefined if it does. */
+  readonly outdatedCheck: (bucket: string, checkedAtStep: number | undefined) => string | undefined;
+  /** Whether a public name was dropped, and neither a command nor a cluster file has brought it back. */
+  readonly isVacant: (name: string) => boolean;
   /** Whether any bucket has `writes: agreed`. */
   readonly hasAgreedBuckets: () => boolean;
   readonly hasClientStamps: (bucket: string) => boolean;
@@ -30,8 +40,8 @@ interface BucketsParts {
   /** The buckets in it change with the cluster log: see live-config.ts. */
   readonly config: ClusterConfig;
   readonly ring: Ring;
-  /** Whether the cluster log decides the type of a bucket with this public name, and not the files. */
-  readonly isMade: (bucket: string) => boolean;
+  /** What the cluster log has of the bucket with this public name. */
+  readonly logged: (name: string) => LoggedBucket | undefined;
   readonly peerSettings: PeerSettings | undefined;
   readonly redisPeers: Pick<RedisPeers, "refusal">;
   readonly isAlive: (node: NodeId) => boolean;
@@ -42,18 +52,26 @@ type SettingsOf = (bucket: string) => BucketConfig;
 /** The settings of so many dropped generations are kept, for the requests that were running at their drop. */
 const FORMER_MAX = 1000;
 
-export function bucketsOf({ config, ring, isMade, peerSettings, redisPeers, isAlive }: BucketsParts): Buckets {
+export function bucketsOf({ config, ring, logged, peerSettings, redisPeers, isAlive }: BucketsParts): Buckets {
   const settingsOf = settingsByStoredName(config, ring);
   const latticeOf = latticesOf(config, settingsOf);
   const filesRefusal = (bucket: string) => {
     const name = ring.topology.drops === undefined ? bucket : publicNameOf(bucket);
     if (name === bucket) return peerSettings?.refusalOf(bucket, isAlive);
-    return isMade(name) ? undefined : peerSettings?.refusalAfterDrop(name, isAlive);
+    return isMade(logged(name)) ? undefined : peerSettings?.refusalAfterDrop(name, isAlive);
   };
   const presentRefusal = (bucket: string) =>
     filesRefusal(bucket) ?? (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined);
+  // The log keeps each bucket that a file has declared since its drop. Such a bucket may have keys, so it goes on with
+  // the default settings when its line leaves the file, like one that was never dropped.
+  const isVacant = (name: string) =>
+    ring.topology.drops?.generations.has(name) === true && !config.buckets.has(name) && logged(name) === undefined;
   return {
     latticeOf,
+    hasCells: (bucket) => (isDropped(ring.topology, bucket) ? undefined : settingsOf(bucket).type === ROW),
+    hasLoggedType: (bucket) => !isDropped(ring.topology, bucket) && isMade(logged(publicNameOf(bucket))),
+    isVacant,
+    outdatedCheck: outdatedChecks(config, ring),
     bucketRefusal: (bucket) => {
       if (!isDropped(ring.topology, bucket)) return presentRefusal(bucket);
       return isForgotten(ring.topology, bucket) ? justDroppedText(bucket) : undefined;
@@ -62,7 +80,7 @@ export function bucketsOf({ config, ring, isMade, peerSettings, redisPeers, isAl
       const { drops } = ring.topology;
       if (drops === undefined) return presentRefusal(bucket);
       const name = publicNameOf(bucket);
-      if (isDropped(ring.topology, bucket) || isVacant(config, drops, name)) return justDroppedText(bucket);
+      if (isDropped(ring.topology, bucket) || isVacant(name)) return justDroppedText(bucket);
       if (!awaitsFence(drops, name) || !settingsOf(bucket).isAgreed) return presentRefusal(bucket);
       return `${justDroppedText(bucket)}, and begins anew when a majority of its replicas has heard of that`;
     },
@@ -74,9 +92,23 @@ export function bucketsOf({ config, ring, isMade, peerSettings, redisPeers, isAl
   };
 }
 
-/** Whether a public name was dropped, and neither a command nor the cluster file has brought it back. */
-export function isVacant({ buckets }: ClusterConfig, drops: Drops | undefined, name: string): boolean {
-  return drops?.generations.has(name) === true && !buckets.has(name);
+function outdatedChecks(config: ClusterConfig, ring: Ring): Buckets["outdatedCheck"] {
+  // A bucket that only writes have made has the default type. Its creation may give it another, without a drop.
+  const retypedAtStep = new Map<string, number>();
+  let known = new Set(config.buckets.keys());
+  ring.onTopology(() => {
+    for (const name of retypedAtStep.keys()) if (!config.buckets.has(name)) retypedAtStep.delete(name);
+    for (const [name, settings] of config.buckets) {
+      if (!known.has(name) && kindOfRows(settings) !== kindOfRows(config.defaults)) retypedAtStep.set(name, ring.step);
+    }
+    known = new Set(config.buckets.keys());
+  });
+  return (bucket, checkedAtStep) => {
+    if (checkedAtStep === undefined || checkedAtStep === ring.step) return undefined;
+    const name = publicNameOf(bucket);
+    if ((ring.topology.drops?.generations.get(name)?.step ?? 0) > checkedAtStep) return justDroppedText(name);
+    return (retypedAtStep.get(name) ?? 0) > checkedAtStep ? `the bucket ${name} has just been created` : undefined;
+  };
 }
 
 function settingsByStoredName(config: ClusterConfig, ring: Ring): SettingsOf {

@@ -7,11 +7,25 @@
  */
 
 import { timeLeftMs } from "../../util/request-time.js";
-import type { BatchRequest } from "../coordinator/batch.js";
 import type { Clock } from "../ports.js";
 
-/** A request with a deadline, or a batch of them. */
-export type Timed = { readonly deadlineMs: number } | BatchRequest;
+/** Where the requests of one kind have their deadline. */
+export interface Timing<Request> {
+  deadlineOf(request: Request): number;
+  shortened(request: Request, byMs: number): Request;
+}
+
+interface WithDeadline {
+  readonly deadlineMs: number;
+}
+
+export const WITH_DEADLINE = {
+  deadlineOf: ({ deadlineMs }: WithDeadline): number => deadlineMs,
+  shortened: <Request extends WithDeadline>(request: Request, byMs: number): Request => ({
+    ...request,
+    deadlineMs: timeLeftMs(request.deadlineMs, byMs),
+  }),
+};
 
 const WAITING_SHARE = 0.5;
 
@@ -37,9 +51,9 @@ export class EarlyRequests {
   }
 
   /** Calls `begin` once, with the request and the rest of its time. */
-  add<Request extends Timed>(request: Request, begin: (request: Request) => void): void {
+  add<Request>(timing: Timing<Request>, request: NoInfer<Request>, begin: (request: Request) => void): void {
     const cameMs = this.clock.nowMs();
-    const cancel = this.clock.after(deadlineOf(request) * WAITING_SHARE, () => {
+    const cancel = this.clock.after(timing.deadlineOf(request) * WAITING_SHARE, () => {
       // A node that cannot store the state must not delay each of its requests.
       if (this.isCompared()) this.stepOfPeers = 0;
       start();
@@ -47,7 +61,7 @@ export class EarlyRequests {
     const start = () => {
       cancel();
       this.waiting.delete(start);
-      begin(shortened(request, this.clock.nowMs() - cameMs));
+      begin(timing.shortened(request, this.clock.nowMs() - cameMs));
     };
     this.waiting.add(start);
   }
@@ -56,17 +70,4 @@ export class EarlyRequests {
   beginAll(): void {
     if (this.isOver) for (const start of this.waiting) start();
   }
-}
-
-function deadlineOf(request: Timed): number {
-  if ("deadlineMs" in request) return request.deadlineMs;
-  const items = [...request.reads, ...request.writes];
-  // An empty batch has no deadline, and nothing to wait for.
-  return items.length === 0 ? 0 : Math.min(...items.map(deadlineOf));
-}
-
-function shortened<Request extends Timed>(request: Request, byMs: number): Request {
-  if ("deadlineMs" in request) return { ...request, deadlineMs: timeLeftMs(request.deadlineMs, byMs) };
-  const each = <Item extends Timed>(items: readonly Item[]) => items.map((item) => shortened(item, byMs));
-  return { ...request, reads: each(request.reads), writes: each(request.writes) };
 }

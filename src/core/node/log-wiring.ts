@@ -97,7 +97,8 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
       return log.voters;
     },
     history: () => log.state?.history ?? [],
-    propose: (command, revision, by, done) => turn.run(() => log.propose(command, revision, by, after(done))),
+    propose: (command, revision, by, done, isWanted) =>
+      turn.run(() => log.propose(command, revision, by, after(done), isWanted)),
     read: (done) => turn.run(() => log.read(after(done))),
     collectReports: (done) => turn.run(() => log.collectReports(true, after(done))),
     recover: (by, done) => turn.run(() => log.recover(by, after(done))),

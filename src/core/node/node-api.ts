@@ -66,6 +66,8 @@ export type MemberListener = (node: NodeId, change: MemberChange) => void;
 /** What the HTTP server asks of the node itself: see `Node` in core/node/node.ts. */
 export interface NodeApi {
   readonly self: NodeId;
+  /** The step of the topology that the node obeys, for `Checked`. */
+  readonly step: number;
   read(request: ReadRequest, done: (outcome: ReadOutcome) => void): void;
   write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
   batch(request: BatchRequest, done: (outcome: BatchOutcome) => void): void;
@@ -87,7 +89,7 @@ export interface NodeApi {
    * knows the bucket.
    */
   unknownBucket(bucket: string): string | undefined;
-  /** Whether a bucket was dropped, and neither a command nor the cluster file has brought it back. */
+  /** Whether a bucket was dropped, and neither a command nor a cluster file has brought it back. */
   isDropped(bucket: string): boolean;
   /** The command that drops a bucket as it is now. */
   dropCommand(bucket: string): DropCommand;

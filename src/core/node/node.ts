@@ -53,19 +53,19 @@ import { Ring } from "../ring/ring.js";
 import { firstTopology, type Progress, type Topology } from "../ring/topology.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import { Turn } from "../turn.js";
-import { isVacant } from "./buckets.js";
 import { ClusterHold } from "./cluster-hold.js";
 import { answerDataRequest } from "./data-requests.js";
 import { drain, RunningRequests } from "./drain.js";
-import { EarlyRequests, type Timed } from "./early-requests.js";
+import { EarlyRequests, WITH_DEADLINE } from "./early-requests.js";
 import { Lifecycle } from "./lifecycle.js";
 import { LiveConfig } from "./live-config.js";
 import { apiOf, openLog } from "./log-wiring.js";
 import type { MemberListener, NodeApi, SharedTokens } from "./node-api.js";
 import { PeerSurvey } from "./peer-survey.js";
 import { type ReplicaCopy, type ReplicasRequest, readReplicas } from "./replicas.js";
+import * as kinds from "./request-kinds.js";
 import { callFilterOf, type RequestScope } from "./request-scope.js";
-import { unlessDropped, withPublicName, withStoredNames } from "./stored-names.js";
+import { withPublicName, withStoredName } from "./stored-names.js";
 import { type Usage, usageOf } from "./usage.js";
 import { type NodeOptions, type NodeParts, openParts } from "./wiring.js";
 
@@ -180,6 +180,10 @@ export class Node implements NodeApi {
     this.lifecycle = new Lifecycle(parts, this.clusterLogPart);
   }
 
+  get step(): number {
+    return this.ring.step;
+  }
+
   /** Joins the cluster. `onBuilt` comes when the hash trees cover all stored rows. */
   start(onBuilt: () => void): void {
     this.turn.run(() => this.lifecycle.start(() => this.turn.answer(onBuilt)));
@@ -207,7 +211,12 @@ export class Node implements NodeApi {
 
   /** Reads one key; `done` comes exactly once. */
   read(request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
-    this.serve(request, (begun, answer) => this.parts.coordinators.coalescedReads.read(begun, answer), done);
+    this.serve(
+      kinds.READ,
+      request,
+      (begun, answer) => this.parts.coordinators.coalescedReads.read(begun, answer),
+      done,
+    );
   }
 
   /** Writes one key; `done` comes exactly once. */
@@ -216,9 +225,10 @@ export class Node implements NodeApi {
     hotKeys.record(keyNameOf(request.bucket, request.key), "write");
     if (request.caller !== undefined) {
       const { turns } = this.parts.agreement;
-      return this.serve(request, (begun, answer) => writeInTurn(single, turns, begun, answer), done);
+      return this.serve(kinds.WRITE, request, (begun, answer) => writeInTurn(single, turns, begun, answer), done);
     }
     this.serve(
+      kinds.WRITE,
       request,
       (begun, answer) => increments.take(begun, answer, single) || write(single, begun, answer),
       done,
@@ -230,35 +240,45 @@ export class Node implements NodeApi {
     const { many, increments, hotKeys } = this.parts.coordinators;
     hotKeys.recordAll(request.reads, "read");
     hotKeys.recordAll(request.writes, "write");
-    this.serve(request, (begun, answer) => batch(many, begun, answer, increments), done);
+    this.serve(kinds.BATCH, request, (begun, answer) => batch(many, begun, answer, increments), done);
   }
 
   /** Makes all writes of a transaction or none; `done` comes exactly once. */
   transact(request: TransactRequest, done: (outcome: TransactOutcome) => void): void {
     this.parts.coordinators.hotKeys.recordAll(request.writes, "write");
-    this.serve(request, (begun, answer) => this.parts.agreement.transactions.transact(begun, answer), done);
+    this.serve(
+      kinds.TRANSACTION,
+      request,
+      (begun, answer) => this.parts.agreement.transactions.transact(begun, answer),
+      done,
+    );
   }
 
   /** Reads several agreed keys as they were at one moment; `done` comes exactly once. */
   readTogether(request: ReadTogetherRequest, done: (outcome: ReadTogetherOutcome) => void): void {
     this.parts.coordinators.hotKeys.recordAll(request.keys, "read");
-    this.serve(request, (begun, answer) => this.parts.agreement.transactions.read(begun, answer), done);
+    this.serve(
+      kinds.READ_TOGETHER,
+      request,
+      (begun, answer) => this.parts.agreement.transactions.read(begun, answer),
+      done,
+    );
   }
 
   /** Lists one page of a bucket's keys; `done` comes exactly once. */
   list(request: ListRequest, done: (outcome: ListOutcome) => void): void {
-    this.serve(request, (begun, answer) => list(this.parts.coordinators.lists, begun, answer), done);
+    this.serve(kinds.LIST, request, (begun, answer) => list(this.parts.coordinators.lists, begun, answer), done);
   }
 
   /** Reads a range of one key's cells; `done` comes exactly once. */
   range(request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
     this.parts.coordinators.hotKeys.record(keyNameOf(request.bucket, request.key), "read");
-    this.serve(request, (begun, answer) => range(this.parts.coordinators.lists, begun, answer), done);
+    this.serve(kinds.RANGE, request, (begun, answer) => range(this.parts.coordinators.lists, begun, answer), done);
   }
 
   /** Finds one page of keys by a secondary index; `done` comes exactly once. */
   find(request: FindRequest, done: (outcome: FindOutcome) => void): void {
-    this.serve(request, (begun, answer) => find(this.parts.indexes.finds, begun, answer), done);
+    this.serve(kinds.FIND, request, (begun, answer) => find(this.parts.indexes.finds, begun, answer), done);
   }
 
   /** How far this node has come with each index. */
@@ -275,7 +295,7 @@ export class Node implements NodeApi {
       const answer = (outcome: ChangesOutcome) => this.turn.answer(() => done(outcome));
       endWait = this.parts.feeds.readers.read(isWaitOver ? { ...begun, waitMs: 0 } : begun, answer);
     };
-    this.turn.run(() => (this.early.isOver ? begin(request) : this.early.add(request, begin)));
+    this.turn.run(() => (this.early.isOver ? begin(request) : this.early.add(WITH_DEADLINE, request, begin)));
     return () => {
       isWaitOver = true;
       if (endWait !== undefined) this.turn.run(endWait);
@@ -287,13 +307,13 @@ export class Node implements NodeApi {
     const { coordinators, network, memberAbilities } = this.parts;
     coordinators.hotKeys.record(keyNameOf(request.bucket, request.key), "write");
     const parts = { ...coordinators.single, peers: network.peers, memberAbilities };
-    this.serve(request, (begun, answer) => clear(parts, begun, answer), done);
+    this.serve(kinds.CLEAR, request, (begun, answer) => clear(parts, begun, answer), done);
   }
 
   /** What each owner of a key holds, without any repair; `done` comes exactly once. */
   replicas(request: ReplicasRequest, done: (copies: readonly ReplicaCopy[]) => void): void {
     const { single, nodeOf } = this.parts.coordinators;
-    this.serve(request, (begun, answer) => readReplicas(single, nodeOf, begun, answer), done);
+    this.serve(kinds.REPLICAS, request, (begun, answer) => readReplicas(single, nodeOf, begun, answer), done);
   }
 
   /** The hints that this node keeps for each owner. */
@@ -450,7 +470,7 @@ export class Node implements NodeApi {
   }
 
   isDropped(bucket: string): boolean {
-    return isVacant(this.config, this.ring.topology.drops, bucket);
+    return this.parts.buckets.isVacant(bucket);
   }
 
   dropCommand(name: string): DropCommand {
@@ -520,28 +540,30 @@ export class Node implements NodeApi {
       : this.parts.network.peers.readyPartitionsOf(node);
   }
 
-  private stored<Asked extends object>(request: Asked): Asked {
-    return withStoredNames(this.ring.topology.drops, request);
+  private stored<Asked extends { readonly bucket: string | undefined }>(request: Asked): Asked {
+    return withStoredName(this.ring.topology.drops, request);
   }
 
   /** Runs a client's request. `done` comes after the turn that has the outcome. */
-  private serve<Asked extends Timed, Outcome>(
+  private serve<Asked, Outcome>(
+    kind: kinds.RequestKind<Asked, Outcome>,
     asked: Asked,
-    begin: (request: Asked, answer: (outcome: Outcome) => void) => void,
+    begin: kinds.Begin<Asked, Outcome>,
     done: (outcome: Outcome) => void,
   ): void {
     const { drops } = this.ring.topology;
-    const request = withStoredNames(drops, asked);
+    const { buckets } = this.parts;
+    const request = drops === undefined ? asked : kind.withStoredNames(drops, asked);
     const number = this.requests.begin();
     const answer = (result: Outcome) => {
       const { topology } = this.ring;
-      const outcome = topology.drops === drops ? result : unlessDropped(topology, request, result);
+      const outcome = topology.drops === drops ? result : kind.unlessDropped(topology, request, result);
       this.requests.end(number);
       this.turn.answer(() => done(outcome));
     };
     this.turn.run(() => {
-      if (this.early.isOver) begin(request, answer);
-      else this.early.add(request, (begun) => begin(begun, answer));
+      if (this.early.isOver) kind.beginIfCurrent(buckets, request, begin, answer);
+      else this.early.add(kind, request, (begun) => kind.beginIfCurrent(buckets, begun, begin, answer));
     });
   }
 

@@ -79,7 +79,7 @@ import { Rpc, type RpcHost } from "../rpc/rpc.js";
 import type { Turn } from "../turn.js";
 import { type Buckets, bucketsOf } from "./buckets.js";
 import { onPeerUp, onStep, onTopology } from "./cluster-events.js";
-import { isMade, othersAtStart } from "./live-config.js";
+import { othersAtStart } from "./live-config.js";
 import type { PeerQuestion } from "./node-api.js";
 import { replicaViewOf } from "./replica-view.js";
 
@@ -135,6 +135,7 @@ interface NodeBase extends NodeBasics, Buckets {
 
 /** All parts of a node, by subsystem. */
 export interface NodeParts {
+  readonly buckets: Buckets;
   readonly incarnation: Incarnation;
   readonly local: ReturnType<typeof openLocal>;
   readonly network: ReturnType<typeof openNetwork>;
@@ -176,7 +177,7 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
   const buckets = bucketsOf({
     config,
     ring,
-    isMade: (name) => isMade(host.clusterState()?.buckets.get(name)),
+    logged: (name) => host.clusterState()?.buckets.get(name),
     peerSettings,
     redisPeers,
     isAlive,
@@ -210,7 +211,16 @@ export function openParts(turn: Turn, ring: Ring, options: NodeOptions, host: No
   const features = { agreement: openAgreement(core, hooks), indexes: openIndexes(core), feeds: openFeeds(core) };
   const tokens = openTokens({ node, network });
   const pubsub = new PubSub({ turn, limits, others, isAlive, rpc: network.rpc });
-  const all: NodeParts = { ...subsystems, ...features, tokens, pubsub, redisPeers, memberAbilities, requiredAbilities };
+  const all: NodeParts = {
+    ...subsystems,
+    ...features,
+    buckets,
+    tokens,
+    pubsub,
+    redisPeers,
+    memberAbilities,
+    requiredAbilities,
+  };
   ring.onTopology((previous) => {
     onTopology(all, previous);
     if (previous.step !== ring.step) onStep(all);
@@ -278,6 +288,7 @@ function openLocal({ node, incarnation }: Pick<Opened, "node" | "incarnation">) 
     entryAges,
     collectedRows,
     latticeOf,
+    hasCells: node.hasCells,
     bucketRefusal,
     restoredRows,
     marks,
@@ -442,7 +453,7 @@ function openRepair(opened: Opened) {
   node.turn.onDamagedCommit(() => storeRebuild.begin("a page cannot be written"));
   const rowRepair = new RowRepair(shared);
   const { directory } = opened.local;
-  const bucketPurge = new BucketPurge({ ...shared, directory });
+  const bucketPurge = new BucketPurge({ ...shared, directory, buckets: node });
   const onScrubbed = (rows: readonly Row[]) => {
     directory.upkeep.onScrubbed(rows);
     bucketPurge.onScrubbed(rows);

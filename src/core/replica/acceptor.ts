@@ -72,7 +72,10 @@ const NO_AGREEMENT: Agreement = { promised: NO_STAMP, state: undefined, accepted
 export interface AcceptorParts {
   readonly world: Pick<World, "storage" | "meter">;
   readonly latticeOf: (bucket: string) => AnyLattice;
-  readonly replica: Pick<Replica, "isOwnAndReady" | "countsForWrites" | "hasRoomFor" | "onDamaged" | "isForgotten">;
+  readonly replica: Pick<
+    Replica,
+    "isOwnAndReady" | "countsForWrites" | "hasRoomFor" | "hasShapeOfBucket" | "onDamaged" | "isForgotten"
+  >;
   readonly hybridClock: Pick<HybridClock, "observe" | "nowMs" | "latestSaneUs">;
   readonly entryAges: Pick<EntryAges, "isClockOff" | "passedMs">;
   /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
@@ -298,7 +301,8 @@ export class Acceptor {
     if (!isConfirmed()) return "unconfirmed";
     if (entryAges.isClockOff) return "clock-skew";
     const bucket = bucketOfRow(row);
-    return latticeOf(bucket).tag === agreed.tag && bucketRefusal(bucket) === undefined ? undefined : "other-writes";
+    const isAgreed = latticeOf(bucket).tag === agreed.tag && replica.hasShapeOfBucket(row);
+    return isAgreed && bucketRefusal(bucket) === undefined ? undefined : "other-writes";
   }
 
   /** The state with the highest ballot, in the row or only accepted. */

@@ -48,7 +48,7 @@ export interface UpdateApplierParts {
   readonly isAlive: (node: NodeId) => boolean;
   readonly hybridClock: HybridClock;
   readonly entryAges: EntryAges;
-  readonly replica: Pick<Replica, "isOwnAndReady" | "hasRoomFor" | "latestRow" | "commit">;
+  readonly replica: Pick<Replica, "isOwnAndReady" | "hasRoomFor" | "latestRow" | "commit" | "hasShapeOfBucket">;
   /** Why this node must not stamp now; undefined when it may. */
   readonly stampRefusal: () => string | undefined;
   /** Whether a peer has said since the start what it remembers of this store, so that it is no old copy. */
@@ -110,6 +110,10 @@ export class UpdateApplier {
       return onResult({ status: "stale" });
     const bucket = bucketOfRow(request.row);
     if (bucketRefusal(bucket) !== undefined) return onResult({ status: TRY_AGAIN_LATER });
+    if (!replica.hasShapeOfBucket(request.row)) {
+      const detail = "the bucket has been created anew since the request was checked, with or without sort keys";
+      return onResult({ status: "refused", kind: "type-mismatch", detail });
+    }
     new RowUpdate(this.parts, this.largeKeys, latticeOf(bucket), request, further, onResult).stamp();
   }
 }

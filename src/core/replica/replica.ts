@@ -39,6 +39,7 @@ import { type ChangingOwners, ownsAt, type Readiness } from "./readiness.js";
 import {
   bucketOfRow,
   encodeRecord,
+  hasSortKey,
   isRow,
   isSoundRecord,
   partitionOfRow,
@@ -53,6 +54,8 @@ export interface ReplicaParts {
   readonly limits: Limits;
   readonly owners: ChangingOwners;
   readonly latticeOf: (bucket: string) => AnyLattice;
+  /** Whether the rows of a bucket have sort keys. Without an answer, rows of both shapes are stored. */
+  readonly hasCells?: (bucket: string) => boolean | undefined;
   /** Why a bucket cannot be used now: a running node takes it for another type; undefined when it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   readonly hybridClock: HybridClock;
@@ -164,6 +167,17 @@ export class Replica {
   isForgotten(row: Uint8Array): boolean {
     const { topology } = this.parts.owners;
     return topology.drops !== undefined && isForgotten(topology, bucketOfRow(row));
+  }
+
+  /**
+   * Whether a row has a sort key just if its bucket has cells. A coordinator of release 0.4.0 may send one that does not,
+   * for a request that it has checked against an earlier generation of the bucket.
+   */
+  hasShapeOfBucket(row: Uint8Array): boolean {
+    const bucket = bucketOfRow(row);
+    const hasCells = this.parts.hasCells?.(bucket);
+    if (hasCells === undefined || hasCells === hasSortKey(row)) return true;
+    return hasCells ? this.parts.latticeOf(bucket).hasMarks === true : isPageRow(row);
   }
 
   hasRoomFor(bytes: number): boolean {
@@ -320,6 +334,7 @@ export class Replica {
     // Not "refused", after which the sender deletes its hints: the bucket can be used again after a restart of the node
     // that does not know it.
     if (this.parts.bucketRefusal(bucket) !== undefined) return onResult(TRY_AGAIN_LATER);
+    if (!this.hasShapeOfBucket(entry.row)) return onResult("refused");
     const lattice = this.parts.latticeOf(bucket);
     const stored = { record: before, state: before === undefined ? undefined : stateOfRecord(entry.row, before) };
     if (lattice.hasMarks) this.joinCellOrMark(lattice, cause, entry, stored, onResult);

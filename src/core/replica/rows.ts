@@ -102,6 +102,10 @@ export function sortOfRow(row: Uint8Array): Uint8Array {
   return row.subarray(keyEndOf(row));
 }
 
+export function hasSortKey(row: Uint8Array): boolean {
+  return keyEndOf(row) < row.length;
+}
+
 /** The row of another cell of the same key. */
 export function rowWithSort(row: Uint8Array, sort: Uint8Array): Uint8Array {
   return Buffer.concat([row.subarray(0, keyEndOf(row)), sort]);

@@ -27,14 +27,19 @@ const RECORD_FORMAT = 1;
 /** Clients choose the names, so the number of stored buckets is limited. */
 const NOTED_MAX = 10_000;
 
+/** The type of a `StoredBucket`. */
+export function storedTypeOf({ name }: AnyLattice, hasCells: boolean): string {
+  return hasCells ? `${ROW} of ${name}` : name;
+}
+
 export class StoredBuckets {
-  private readonly noted: Map<string, number>;
+  private readonly noted: Map<string, StoredBucket>;
 
   constructor(
     private readonly storage: Storage,
     private readonly latticeOf: (bucket: string) => AnyLattice,
   ) {
-    this.noted = new Map(storedBuckets(storage).map(({ bucket, placement }) => [bucket, placement]));
+    this.noted = new Map(storedBuckets(storage).map((stored) => [stored.bucket, stored]));
   }
 
   /** The names of the stored buckets, or undefined if there may be more than are noted. */
@@ -42,8 +47,8 @@ export class StoredBuckets {
     return this.noted.size < NOTED_MAX ? [...this.noted.keys()] : undefined;
   }
 
-  /** The placements of the noted buckets. */
-  get placements(): ReadonlyMap<string, number> {
+  /** The noted buckets, by their stored names. */
+  get all(): ReadonlyMap<string, StoredBucket> {
     return this.noted;
   }
 
@@ -58,11 +63,16 @@ export class StoredBuckets {
     if (this.noted.has(bucket) || this.noted.size >= NOTED_MAX) return;
     // A page has a sort key, although its bucket may have no cells.
     if (isPageRow(row)) return;
-    this.noted.set(bucket, placementOfRow(row));
-    const { name, hasMarks } = this.latticeOf(bucket);
+    const lattice = this.latticeOf(bucket);
     // A mark has no sort key, although its bucket has cells.
-    const type = sortOfRow(row).length === 0 && !hasMarks ? name : `${ROW} of ${name}`;
-    const record = new Writer().u8(RECORD_FORMAT).text(bucket).text(type).u8(placementOfRow(row));
+    const type = storedTypeOf(lattice, sortOfRow(row).length > 0 || lattice.hasMarks === true);
+    this.note({ bucket, type, placement: placementOfRow(row) });
+  }
+
+  note(stored: StoredBucket): void {
+    const { bucket, type, placement } = stored;
+    this.noted.set(bucket, stored);
+    const record = new Writer().u8(RECORD_FORMAT).text(bucket).text(type).u8(placement);
     this.storage.commit([ownRecord(keyOf(bucket), record.finish())], (error) => {
       if (error !== undefined) this.noted.delete(bucket);
     });

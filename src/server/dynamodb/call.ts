@@ -7,6 +7,7 @@ import { DynamoError } from "./errors.js";
 import { errorOfProblem } from "./failures.js";
 import type { Call } from "./operation.js";
 import type { TableCache } from "./tables/cache.js";
+import type { Caller } from "./tables/lifecycle.js";
 import { nameIn } from "./tables/names.js";
 import type { Table } from "./tables/table.js";
 
@@ -18,6 +19,8 @@ export class RequestCall implements Call {
     readonly request: HttpRequest,
     readonly bodyBytes: number,
     private readonly tables: TableCache,
+    /** Only requests that change tables have it. */
+    readonly caller?: Caller,
   ) {}
 
   get catalogBucket(): string {

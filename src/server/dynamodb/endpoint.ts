@@ -8,6 +8,7 @@ import { Problem } from "../http/problem.js";
 import { bodyEncodingRefusal } from "../http/routes/write-key.js";
 import type { Access } from "../http/server/access.js";
 import { expectedBytes, readBody } from "../http/server/body.js";
+import { watchCaller } from "../http/server/caller-watch.js";
 import type { Edge } from "../http/server/edge.js";
 import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
 import { refuse } from "../http/server/responses.js";
@@ -53,11 +54,15 @@ export class DynamoEndpoint {
     const bodyBytes = expectedBytes(request.headers, bytesMax);
     const refusal = bodyEncodingRefusal(request.headers) ?? edge.enter(bodyBytes);
     if (refusal !== undefined) return refuse(edge, request, response, refusal);
+    const caller =
+      target.changes === "tables"
+        ? { callerWatch: watchCaller(edge, request), stepWhenRead: edge.node.step }
+        : undefined;
     readBody(edge, request, response, { what: "a request", bytesMax }, async (body) => {
       if (body === undefined) return edge.leave(bodyBytes);
       const service = this.service ?? (await this.load());
       if (service instanceof Problem) refuse(edge, request, response, service);
-      else await service.answer(request, response, target, body);
+      else await service.answer(request, response, target, body, caller);
       edge.leave(bodyBytes);
     });
   }

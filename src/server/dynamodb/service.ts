@@ -3,7 +3,6 @@
  */
 
 import { asBuffer, textOf } from "../../util/bytes.js";
-import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { Edge } from "../http/server/edge.js";
 import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
 import { sendTogether } from "../http/server/responses.js";
@@ -15,6 +14,7 @@ import type { Input, Output } from "./operation.js";
 import { callKey, Retries } from "./retries.js";
 import { scopeOf } from "./slow-scope.js";
 import { TableCache } from "./tables/cache.js";
+import type { Caller } from "./tables/lifecycle.js";
 import { tableOperations } from "./tables/operations.js";
 import { Upkeep } from "./tables/upkeep.js";
 import { unsupportedOperation } from "./unsupported.js";
@@ -28,7 +28,6 @@ export class Service {
   private readonly tables: TableCache;
   private readonly upkeep: Upkeep;
   private readonly retries = new Retries();
-  private readonly warnings = new OnceAMinute();
 
   constructor(
     private readonly edge: Edge,
@@ -39,14 +38,20 @@ export class Service {
     this.operations = new Map(Object.entries({ ...itemOperations(edge), ...tableOperations(survey) }));
   }
 
-  /** Answers a request whose body has been read. It never rejects. */
-  async answer(request: HttpRequest, response: HttpResponse, target: Target, body: Uint8Array): Promise<void> {
+  /** Answers a request whose body has been read. It rejects only if the node must end. */
+  async answer(
+    request: HttpRequest,
+    response: HttpResponse,
+    target: Target,
+    body: Uint8Array,
+    caller?: Caller,
+  ): Promise<void> {
     const { edge } = this;
     // Clients choose the name, so only known ones become labels.
     const operation = this.operations.has(target.name) ? target.name : "unsupported";
     let result = "ok";
     try {
-      const output = await this.run(request, response, target, body);
+      const output = await this.run(request, response, target, body, caller);
       const bytes = output instanceof Uint8Array ? output : Buffer.from(jsonOf(output));
       sendTogether(edge, response, 200, answerHeaders(bytes), bytes);
     } catch (thrown) {
@@ -69,6 +74,7 @@ export class Service {
     response: HttpResponse,
     { name, changes }: Target,
     body: Uint8Array,
+    caller: Caller | undefined,
   ): Output | Promise<Output> {
     const { edge } = this;
     const operation = this.operations.get(name);
@@ -79,7 +85,7 @@ export class Service {
       operation: name,
       scope: scopeOf(name, input, this.tables),
     }));
-    const call = new RequestCall(edge, request, body.length, this.tables);
+    const call = new RequestCall(edge, request, body.length, this.tables, caller);
     const id = changes && request.headers["amz-sdk-invocation-id"];
     if (typeof id !== "string") return operation(input, call);
     const key = callKey(id, name, edge.access?.tokenOf(request)?.id ?? "", body);
@@ -87,9 +93,7 @@ export class Service {
   }
 
   private unexpected(operation: string, thrown: unknown): WireError {
-    const times = this.warnings.count(performance.now());
-    const error = thrown instanceof Error ? thrown.stack : String(thrown);
-    if (times > 0) this.edge.log.warn("internal error in a request of DynamoDB's API", { operation, error, times });
+    this.edge.internalErrors.report("dynamodb", thrown, operation);
     return INTERNAL;
   }
 }

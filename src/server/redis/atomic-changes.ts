@@ -188,7 +188,12 @@ export class AtomicChanges {
         writes.push({ bucket, key, op, condition });
       } else if (condition !== undefined) checks.push({ bucket, key, condition });
     }
-    if (writes.length + checks.length > 0) await this.requests.transact(writes, checks);
+    if (writes.length + checks.length > 0)
+      await this.requests.transact(
+        keys.map(({ target }) => target),
+        writes,
+        checks,
+      );
   }
 }
 

@@ -9,11 +9,12 @@ import type { Socket } from "node:net";
 import type { SharedServices } from "../http/server/extra-protocol.js";
 import { type Call, type Lane, LISTINGS, laneOf } from "./command.js";
 import { Parser } from "./parser.js";
-import { asRefusal, codeOf, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
+import { codeOf, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
 import { ReplyQueue } from "./reply-queue.js";
 import { hasLargeValues } from "./reply-room.js";
 import { type RedisNode, Session } from "./session.js";
 import { logIfSlow } from "./slow-commands.js";
+import { ABORTED } from "./transaction.js";
 
 /** The socket is not read while so many bytes of commands wait to begin. */
 const UNBEGUN_BYTES_MAX = 64 * 1024;
@@ -167,7 +168,7 @@ export class Connection {
     this.lastCommand = call.name;
     this.lastCommandMs = nowMs;
     this.session.account = this.services.edge.readBudget.open(this.replies);
-    const reply = this.session.run(call);
+    const reply = this.run(call);
     if (reply instanceof Promise) {
       this.lane = lane;
       void this.answerLater(reply, call, isWork, startedMs);
@@ -178,13 +179,31 @@ export class Connection {
     return this.answer(reply);
   }
 
+  private run(call: Call): Reply | Promise<Reply> {
+    try {
+      return this.session.run(call);
+    } catch (thrown) {
+      return this.refusalOf(thrown, call.name);
+    }
+  }
+
+  /** The reply for anything that was thrown. What is no refusal is a bug, which fails only its command. */
+  private refusalOf(thrown: unknown, command?: string): Refusal {
+    if (thrown instanceof Refusal) return thrown;
+    const { detail } = this.services.edge.internalErrors.report("redis", thrown, command);
+    // A transaction that lacks the failed command must not be made.
+    if (this.session.transaction !== undefined) this.session.transaction.refusal ??= ABORTED;
+    if (command === "EXEC") this.session.forgetTransaction();
+    return new Refusal(`ERR ${detail}`);
+  }
+
   private parse(): Call | Refusal | undefined {
     try {
       const request = this.parser.next(this.session.requestBytesMax);
       return request && this.session.prepare(request);
     } catch (thrown) {
       this.isLeaving = true;
-      return asRefusal(thrown);
+      return this.refusalOf(thrown);
     }
   }
 
@@ -254,7 +273,12 @@ export class Connection {
     const pending = this.replies.reserve(account);
     this.underWay++;
     const begunMs = this.lastCommandMs;
-    const known = await reply;
+    let known: Reply;
+    try {
+      known = await reply;
+    } catch (thrown) {
+      known = this.refusalOf(thrown, call.name);
+    }
     const text = this.encoded(known);
     const mayShare = account.bytes > 0 && hasLargeValues(known, text.length);
     this.replies.fill(pending, text, mayShare ? account.bytes : text.length);
@@ -285,8 +309,9 @@ export class Connection {
     try {
       return encodeReply(reply, protocol);
     } catch (thrown) {
-      this.countError(asRefusal(thrown));
-      return encodeReply(asRefusal(thrown), protocol);
+      const refusal = this.refusalOf(thrown);
+      this.countError(refusal);
+      return encodeReply(refusal, protocol);
     }
   }
 

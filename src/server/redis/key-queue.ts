@@ -12,16 +12,18 @@ import { ChangeGroup, type QueuedChange, WAITED_TOO_LONG } from "./change-group.
 import { hasScript, type Job, type KeyChanges } from "./key-changes.js";
 import type { Target } from "./keyspace.js";
 import { FailureRefusal } from "./node-requests.js";
-import { asRefusal, JobRefusal, type Refusal, type Reply } from "./reply.js";
+import { JobRefusal, type Reply } from "./reply.js";
 import { memoryOf, release } from "./reply-room.js";
 
 interface Waiting {
+  /** The key as the job has found it. A queue may last longer than the settings or the generation of its bucket. */
+  readonly target: Target;
   readonly job: Job;
   readonly account: Account;
   /** When the job is refused if it has not begun. Only scripts and MULTIs that write an agreed key have such a time. */
   readonly untilMs: number | undefined;
   readonly resolve: (replies: Reply[] | undefined) => void;
-  readonly reject: (refusal: Refusal) => void;
+  readonly reject: (thrown: unknown) => void;
 }
 
 type Entry = Waiting | ChangeGroup;
@@ -34,7 +36,7 @@ const CROWDED_ENTRIES = 2048;
 const ENTRIES_MAX = 16_384;
 
 export class KeyQueue {
-  private readonly queues = new KeyQueues<Target, ChangeGroup, Waiting>((target, queue) => this.runNext(target, queue));
+  private readonly queues = new KeyQueues<Target, ChangeGroup, Waiting>((_target, queue) => this.runNext(queue));
   /** The keys of changes that have joined a group, and so have no entries of their own. */
   private joinedKeys = 0;
   private groups = 0;
@@ -60,7 +62,7 @@ export class KeyQueue {
     const hasDeadline = target.kind === "agreed" && job.write !== undefined && (job.steps.length > 1 || hasScript(job));
     const untilMs = hasDeadline ? performance.now() + this.limits.requestDeadlineMs : undefined;
     return new Promise((resolve, reject) =>
-      this.queues.enqueue(target, { job, untilMs, account: job.claim.account, resolve, reject }),
+      this.queues.enqueue(target, { target, job, untilMs, account: job.claim.account, resolve, reject }),
     );
   }
 
@@ -101,17 +103,17 @@ export class KeyQueue {
     return this.changes.versionOf(target);
   }
 
-  private runNext(target: Target, queue: Entry[]): Promise<unknown> {
-    if ("job" in (queue[0] as Entry)) return this.run(target, this.takeAlike(queue));
+  private runNext(queue: Entry[]): Promise<unknown> {
+    if ("job" in (queue[0] as Entry)) return this.run(this.takeAlike(queue));
     return Promise.all(takeGroups(queue).map((group) => group.take()));
   }
 
   /**
-   * Takes the first job, and all jobs with the same consistency levels. No job overtakes another of its own connection.
+   * Takes the first job, and all jobs with the same consistency levels and settings. No job overtakes another of its own connection.
    */
   private takeAlike(queue: Entry[]): Waiting[] {
     if (queue.length === 1) return queue.splice(0) as Waiting[];
-    const { job: first } = queue[0] as Waiting;
+    const { job: first, target } = queue[0] as Waiting;
     const taken: Waiting[] = [];
     const passed = new Set<number>();
     let bytes = 0;
@@ -122,7 +124,9 @@ export class KeyQueue {
         continue;
       }
       const { job } = waiting;
-      const isAlike = job.read === first.read && job.write === first.write && !passed.has(job.session);
+      const hasSameLevels = job.read === first.read && job.write === first.write;
+      const isAlike =
+        hasSameLevels && waiting.target.checkedAtStep === target.checkedAtStep && !passed.has(job.session);
       if (job === first || (isAlike && bytes + job.bytes <= this.limits.valueBytesMax)) {
         taken.push(waiting);
         bytes += job.bytes;
@@ -135,7 +139,8 @@ export class KeyQueue {
   }
 
   /** Each job leaves `together` when it has ended, so that its replies are not kept. */
-  private async run(target: Target, together: Waiting[]): Promise<void> {
+  private async run(together: Waiting[]): Promise<void> {
+    const { target } = together[0] as Waiting;
     while (together.length > 0) {
       if (await this.runFirst(target, together)) continue;
       while (together.length > 0) await this.runFirst(target, together.splice(0, 1));
@@ -161,11 +166,10 @@ export class KeyQueue {
       together.splice(0, replies.length);
     } catch (thrown) {
       release(claims);
-      const refusal = asRefusal(thrown);
-      const isTooLarge = refusal instanceof FailureRefusal && refusal.failure.kind === "too-large";
+      const isTooLarge = thrown instanceof FailureRefusal && thrown.failure.kind === "too-large";
       // No command is refused for the size of the others, or for a script of theirs.
-      if ((isTooLarge || refusal instanceof JobRefusal) && together.length > 1) return false;
-      for (const { reject } of together.splice(0)) reject(refusal);
+      if ((isTooLarge || thrown instanceof JobRefusal) && together.length > 1) return false;
+      for (const { reject } of together.splice(0)) reject(thrown);
     }
     return true;
   }

@@ -34,6 +34,8 @@ export interface Target {
   readonly key: Uint8Array;
   /** A text that identifies the bucket and the key together. */
   readonly id: string;
+  /** The step of the topology at which the bucket had this kind and these settings: see `Checked`. */
+  readonly checkedAtStep: number;
 }
 
 const NO_DATABASE = "ERR DB index is out of range";
@@ -152,7 +154,14 @@ export class Keyspace {
         "otherwise add a new bucket of that type and a rule of redis, and move the keys by murmur export and import";
       throw unsupported(`${command} needs the type redis, and the bucket ${bucket} is a register: ${remedy}`);
     }
-    return { bucket, kind, settings: this.edge.bucket(bucket), key, id: `${bucket}/${stored}` };
+    return {
+      bucket,
+      kind,
+      settings: this.edge.bucket(bucket),
+      key,
+      id: `${bucket}/${stored}`,
+      checkedAtStep: this.edge.node.step,
+    };
   }
 
   /**

@@ -113,10 +113,21 @@ class KeyPlan implements FetchPlan<ReadOutcome> {
     const {
       bucket,
       key,
+      checkedAtStep,
       settings: { hedge },
     } = this.target;
     const deadlineMs = edge.limits.requestDeadlineMs;
-    const request = { bucket, key, level, deadlineMs, hedge, readRepair: true, isInParts: true, allowance };
+    const request = {
+      bucket,
+      key,
+      level,
+      deadlineMs,
+      hedge,
+      readRepair: true,
+      isInParts: true,
+      allowance,
+      checkedAtStep,
+    };
     // Values that have waited for room would overfill a batch.
     if (waitedMs > 0) return edge.node.read(request, done);
     this.reads.add(request, (outcome) => {
@@ -184,11 +195,22 @@ export class NodeRequests {
   /** Writes a key. The caller makes sure that no other write of this key is under way through this object. */
   async write(target: Target, level: Level, change: Change): Promise<Extract<WriteOutcome, { ok: true }>> {
     const { edge } = this;
-    const { bucket, key, kind } = target;
+    const { bucket, key, kind, checkedAtStep } = target;
     const { op, context, condition, stampUs } = change;
     const startedMs = performance.now();
     const deadlineMs = edge.limits.requestDeadlineMs;
-    const request = { bucket, key, op, context, condition, stampUs, takesLatest: true, level, deadlineMs };
+    const request = {
+      bucket,
+      key,
+      op,
+      context,
+      condition,
+      stampUs,
+      takesLatest: true,
+      level,
+      deadlineMs,
+      checkedAtStep,
+    };
     const outcome = await (kind === "agreed" || op.kind === "edit-redis" ? this.updates : this.puts).ask(request);
     edge.record("write", bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
@@ -199,7 +221,8 @@ export class NodeRequests {
   async readTogether(targets: readonly Target[], claim: Claim): Promise<readonly View[]> {
     const { node, limits } = this.edge;
     const startedMs = performance.now();
-    const request = { keys: targets.map(({ bucket, key }) => ({ bucket, key })), deadlineMs: limits.requestDeadlineMs };
+    const keys = targets.map(({ bucket, key }) => ({ bucket, key }));
+    const request = { keys, deadlineMs: limits.requestDeadlineMs, checkedAtStep: earliestStepOf(targets) };
     const plan: FetchPlan<ReadTogetherOutcome> = {
       waitMs: roomWaitMs(limits),
       run: (allowance, _waitedMs, done) => node.readTogether({ ...request, allowance }, done),
@@ -212,10 +235,15 @@ export class NodeRequests {
     return outcome.views;
   }
 
-  async transact(writes: readonly TransactionWrite[], checks: readonly TransactionCheck[]): Promise<void> {
+  /** `targets` are the keys of the writes and the checks. */
+  async transact(
+    targets: readonly Target[],
+    writes: readonly TransactionWrite[],
+    checks: readonly TransactionCheck[],
+  ): Promise<void> {
     const { node, limits } = this.edge;
     const startedMs = performance.now();
-    const request = { writes, checks, deadlineMs: limits.requestDeadlineMs };
+    const request = { writes, checks, deadlineMs: limits.requestDeadlineMs, checkedAtStep: earliestStepOf(targets) };
     const outcome = await new Promise<TransactOutcome>((done) => node.transact(request, done));
     this.recordAll("write", writes, outcome, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
@@ -248,4 +276,8 @@ export class NodeRequests {
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome;
   }
+}
+
+function earliestStepOf(targets: readonly Target[]): number {
+  return Math.min(...targets.map(({ checkedAtStep }) => checkedAtStep));
 }

@@ -96,6 +96,9 @@ const REQUESTS: Metrics = {
   murmur_requests_refused_total: counter("Requests that were refused before any replica was asked.", {
     code: "the problem's code",
   }),
+  murmur_internal_errors_total: counter("Requests that failed because of a bug in this node. Its log has the cause.", {
+    protocol: "http, redis, dynamodb",
+  }),
   murmur_access_refused_total: counter("Requests refused because of their token, or because they had none.", {
     reason: "missing, unknown, expired, role, not-known-yet",
   }),

@@ -180,7 +180,7 @@ export function requestOf(operation: Operation, bucket: string, inputs: readonly
   const headers = { "content-type": "application/json", "murmur-began": `${Date.now()}000`, ...given("header") };
   const json = operation.body === undefined ? "" : bodyOf(operation, bucket, key, given("body"));
   const target = `${path.replace(/\{(\w+)\}/g, (_, name) => encoded(name))}?${queryText}`.replace(/\?$/, "");
-  return { method, target, headers, body: utf8(method === "PUT" ? "v" : json) };
+  return { method, target, headers, body: utf8(method === "PUT" && path.includes("{key}") ? "v" : json) };
 }
 
 let uniques = 0;

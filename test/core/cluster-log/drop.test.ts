@@ -4,7 +4,8 @@ import { test } from "node:test";
 import { DISPOSED_MAX } from "../../../src/core/cluster-log/drop.js";
 import { apply, type ClusterState, type Command } from "../../../src/core/cluster-log/state.js";
 import type { BucketConfig } from "../../../src/core/config/cluster.js";
-import type { WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { BatchOutcome } from "../../../src/core/coordinator/batch.js";
+import type { Failed, WriteOutcome, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
 import type { ChangesOutcome } from "../../../src/core/feed/feed-api.js";
@@ -18,13 +19,14 @@ import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
 import {
   BUCKET,
+  keyOf,
   kindOf,
   putOf,
   QUORUM,
   TransactionCluster,
   textIn,
 } from "../agreement/transactions/transaction-cluster.js";
-import { clusterLogOf, planOf, propose, stateOf } from "./logged-cluster.js";
+import { clusterLogOf, planOf, propose, resultOf, stateOf } from "./logged-cluster.js";
 
 const TRIAL = "trial";
 const AGREED = { buckets: { [TRIAL]: { isAgreed: true }, [BUCKET]: { isAgreed: true } } };
@@ -357,4 +359,75 @@ test("a drop waits for the end of an upgrade, and disposable names leave a bound
     [...stored, coming].filter((name) => !isForgotten(topology, name)),
     [stored[0], coming],
   );
+});
+
+test("a drop of another bucket leaves the outcome of a request of each kind, whatever further fields it has", () => {
+  const scene = new Scene(AGREED);
+  const node = scene.member("n1");
+  const outcomes: string[] = [];
+  const note = (outcome: { ok: true } | Failed) => void outcomes.push(kindOf(outcome));
+  const lists = { reads: [], writes: [], checks: [], keys: [] };
+  const single = { ...lists, ...QUORUM, ...keyOf("single"), deadlineMs: 10_000 };
+  scene.detain(({ kind }) => !kind.startsWith("log-") && !kind.startsWith("ping"), 1000);
+  node.transact({ ...lists, writes: [putOf(LEFT, "new"), putOf(RIGHT, "new")], deadlineMs: 10_000 }, note);
+  node.readTogether({ ...lists, keys: [keyOf("x"), keyOf("y")], deadlineMs: 10_000 }, note);
+  node.read(single, note);
+  node.write({ ...single, op: { kind: "delete" }, context: EMPTY_CONTEXT }, note);
+  node.list({ ...single, after: undefined, keysMax: 10 }, note);
+  node.batch({ ...lists, reads: [single] }, ({ reads }) => reads.forEach(note));
+  scene.drop();
+  assert.deepEqual(outcomes, [], "all are under way");
+  scene.runUntil(() => outcomes.length === 6);
+  assert.deepEqual(new Set(outcomes), new Set(["ok"]));
+});
+
+test("of a batch, only the items that were checked against a dropped generation are refused", () => {
+  const scene = new Scene({ buckets: { [TRIAL]: {} } });
+  const node = scene.member("n1");
+  const before = node.step;
+  scene.drop();
+  const writeOf = (bucket: string, key: string, checkedAtStep: number) => ({
+    ...putOf(key, "value", { bucket }),
+    ...QUORUM,
+    context: EMPTY_CONTEXT,
+    checkedAtStep,
+  });
+  const writes = [writeOf("other", "a", before), writeOf(TRIAL, "b", before), writeOf(TRIAL, "c", node.step)];
+  const outcome = resultOf<BatchOutcome>(scene, (done) => node.batch({ reads: writes, writes }, done));
+  assert.deepEqual(
+    [outcome.reads, outcome.writes].map((each) => each.map(kindOf).join()),
+    Array(2).fill("ok,unavailable,ok"),
+  );
+  assert.deepEqual(scene.keys(), ["c"]);
+});
+
+test("no replica stores a row whose shape does not fit its bucket", () => {
+  const add = { op: { kind: "add", by: 1 } } as const;
+  const cell = { sort: utf8("1") };
+  const misfits: [Partial<BucketConfig>, Partial<WriteRequest>][] = [
+    [{}, cell],
+    [{ isAgreed: true }, cell],
+    [{ type: "counter" }, { ...add, ...cell }],
+    [{ type: "row", cells: "siblings" }, {}],
+  ];
+  const scene = new Scene({ buckets: Object.fromEntries(misfits.map(([settings], index) => [`b${index}`, settings])) });
+  for (const [index, [, write]] of misfits.entries()) assert.ok(!scene.set("k", { ...write, bucket: `b${index}` }).ok);
+  scene.run(5000);
+  assert.deepEqual(
+    scene.ids.flatMap((node) => scene.stored(node)),
+    [],
+  );
+});
+
+test("rows of the type that a bucket had before its creation are deleted, and later rows stay", () => {
+  const scene = new Scene({ limits: { scanRowsMax: 16 } });
+  scene.fill(20, { level: "ALL" });
+  scene.crash("n3");
+  scene.create({ type: "counter" });
+  assert.ok(scene.set("new", { op: { kind: "add", by: 1 } }).ok);
+  scene.start("n3");
+  scene.runUntil(() => scene.ids.every((node) => scene.stored(node).length === 1));
+  scene.run(5000);
+  assert.deepEqual(scene.keys(), ["new"]);
+  assert.equal(whyDiverged(scene), undefined);
 });

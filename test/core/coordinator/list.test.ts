@@ -352,7 +352,7 @@ test("a listing equals that of a simple model, after any writes and deletes, and
 });
 
 test("a key with many cells is listed once if one of them exists, even if the owners differ", () => {
-  const cluster = clusterOf({ limits: { scanRowsMax: 16 } });
+  const cluster = clusterOf({ bucket: { type: "row", cells: "register" }, limits: { scanRowsMax: 16 } });
   const rest = { bucket: "b", context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: DEADLINE_MS } as const;
   const write = (key: string, sort: number, isPut: boolean) => {
     const put = { kind: "put", contentType: "", value: utf8("x"), expiresAtMs: undefined } as const;

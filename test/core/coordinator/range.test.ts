@@ -35,7 +35,13 @@ const putOf = (text: string, expiresAtMs?: number): Op => ({
 
 function clusterOf(options: Partial<SimClusterOptions> = {}): SimCluster {
   const { limits, ...others } = options;
-  const cluster = new SimCluster({ seed: "range", limits: { syncIntervalMs: 3_000_000, ...limits }, ...others });
+  const bucket = { type: "row", cells: "register" };
+  const cluster = new SimCluster({
+    seed: "range",
+    bucket,
+    limits: { syncIntervalMs: 3_000_000, ...limits },
+    ...others,
+  });
   cluster.startAll();
   return cluster;
 }
@@ -162,7 +168,7 @@ test("a key without cells is one empty page with no next, and so is a range that
 
 test("from is included, to is not, and sort keys are bytes", () => {
   const cluster = clusterOf();
-  const sorts = ["", "\u0000", "a", "a\u0000", "aa", "b", "é", "\u{10ffff}"];
+  const sorts = ["\u0000", "\u0001", "a", "a\u0000", "aa", "b", "é", "\u{10ffff}"];
   put(cluster, "n1", sorts.toReversed());
   assert.deepEqual(page(cluster, "n2"), asCells(sorts));
   assert.deepEqual(page(cluster, "n2", { from: "a", to: "b" }), asCells(["a", "a\u0000", "aa"]));

@@ -289,11 +289,12 @@ test("nothing is lost while stamps wait for their bound and other states are mer
 });
 
 test("a delete removes what other owners have acknowledged, even if the owner that makes it never got it", () => {
-  const cluster = clusterOf("counter", { limits: { syncIntervalMs: 3_000_000, settleMs: 0, hintRowsMax: 0 } });
+  const limits = { syncIntervalMs: 3_000_000, settleMs: 0, hintRowsMax: 0 };
+  const cluster = clusterOf("counter", { limits, buckets: { cells: { type: "row", cells: "counter" } } });
   const { owners, others } = placeOf(cluster);
   const [updater, ...majority] = owners as [string, string, string];
   cluster.network.partition([[updater], [...majority, ...others]]);
-  const cell = { sort: utf8("cell") };
+  const cell = { bucket: "cells", sort: utf8("cell") };
   okOf(cluster.write(majority[0], change(add(5))));
   okOf(cluster.write(majority[0], { ...change(add(5)), ...cell }));
   cluster.network.heal();

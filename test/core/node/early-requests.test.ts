@@ -1,7 +1,8 @@
 /** A request that waits for the node keeps what is left of its time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { EarlyRequests } from "../../../src/core/node/early-requests.js";
+import { EarlyRequests, WITH_DEADLINE } from "../../../src/core/node/early-requests.js";
+import { BATCH } from "../../../src/core/node/request-kinds.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
 test("a request that waited begins with the rest of its time, and with a millisecond if all of it is over", () => {
@@ -9,7 +10,7 @@ test("a request that waited begins with the rest of its time, and with a millise
   const node = clock.nodeClock();
   const early = new EarlyRequests(node, { step: 1 }, () => true);
   const begun: number[] = [];
-  const add = () => early.add({ deadlineMs: 1000 }, ({ deadlineMs }) => begun.push(deadlineMs));
+  const add = () => early.add(WITH_DEADLINE, { deadlineMs: 1000 }, ({ deadlineMs }) => begun.push(deadlineMs));
   add();
   clock.runUntil(100);
   early.beginAll();
@@ -26,7 +27,7 @@ test("a request that waited begins with the rest of its time, and with a millise
 test("a batch without items, such as the delete of an empty range, does not wait for the node", () => {
   const clock = new SimClock();
   let isBegun = false;
-  new EarlyRequests(clock.nodeClock(), { step: 1 }, () => false).add({ reads: [], writes: [] }, () => {
+  new EarlyRequests(clock.nodeClock(), { step: 1 }, () => false).add(BATCH, { reads: [], writes: [] }, () => {
     isBegun = true;
   });
   clock.runUntil(1);

@@ -52,6 +52,7 @@ function start(): void {
       isOwnAndReady: () => true,
       countsForWrites: () => true,
       isForgotten: () => false,
+      hasShapeOfBucket: () => true,
       hasRoomFor: () => true,
       onDamaged: () => {},
     },

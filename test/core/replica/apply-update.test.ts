@@ -56,6 +56,7 @@ beforeEach(() => {
     entryAges: new EntryAges(clock),
     replica: {
       isOwnAndReady: () => isReady,
+      hasShapeOfBucket: () => true,
       hasRoomFor: (bytes: number) => bytes < 1000,
       latestRow: () => (isReadable ? { record: stored, state: stored } : undefined),
       commit(

@@ -128,6 +128,7 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "post /v1/buckets": ADMINS,
   "get /v1/buckets": ALL,
   "put /v1/settings/{bucket}": ["admin", "admin:users"],
+  "get /v1/generations/{bucket}": ["admin", "admin:users"],
   "delete /v1/buckets/{bucket}": ["admin", "admin:users"],
   "put /v1/feeds/{bucket}": ["admin", "admin:users"],
   "delete /v1/feeds/{bucket}": ["admin", "admin:users"],

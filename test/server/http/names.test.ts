@@ -152,6 +152,7 @@ test("parameters reach the store", async () => {
     hedge,
     isInParts: undefined,
     lateNode: undefined,
+    checkedAtStep: 1,
   });
   const expiries: [path: string, expiresAtMs: number | undefined][] = [
     ["users/keys/a", undefined],

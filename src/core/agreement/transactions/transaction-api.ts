@@ -3,7 +3,7 @@
  */
 
 import type { Allowance } from "../../coordinator/allowance.js";
-import type { Failed, ReadRequest } from "../../coordinator/coordinator.js";
+import type { Checked, Failed, ReadRequest } from "../../coordinator/coordinator.js";
 import type { Context } from "../../crdt/causal-context.js";
 import type { View } from "../../crdt/lattice.js";
 import type { ChangeId, Delete, Put } from "../../crdt/operation.js";
@@ -29,7 +29,7 @@ export interface TransactionWrite extends TransactionKey {
 }
 
 /** A key may occur only once in `writes` and `checks` together. Either list may be empty. */
-export interface TransactRequest {
+export interface TransactRequest extends Checked {
   readonly writes: readonly TransactionWrite[];
   readonly checks: readonly TransactionCheck[];
   /** The name of the call. A call that is repeated under its name, through any node, counts once. */
@@ -66,7 +66,7 @@ export type TransactOutcome =
    */
   | (Failed & { readonly failed?: readonly FailedItem[] });
 
-export interface ReadTogetherRequest {
+export interface ReadTogetherRequest extends Checked {
   readonly keys: readonly TransactionKey[];
   readonly allowance?: Allowance | undefined;
   readonly deadlineMs: number;

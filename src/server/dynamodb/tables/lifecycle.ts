@@ -8,6 +8,8 @@
 import { type Command, refusalOf } from "../../../core/cluster-log/state.js";
 import type { ClusterView } from "../../http/layout/cluster-view.js";
 import { conflict, decideForAll, localViewOf } from "../../http/layout/deciding.js";
+import { generationOf } from "../../http/routes/generations.js";
+import { type CallerWatch, mayBeLate } from "../../http/server/caller-watch.js";
 import type { Edge } from "../../http/server/edge.js";
 import { DynamoError, invalid } from "../errors.js";
 import { Catalog, type Entry } from "./catalog.js";
@@ -22,11 +24,20 @@ export function noSuchTable(name: string): DynamoError {
   return new DynamoError("ResourceNotFoundException", `Requested resource not found: Table: ${name} not found`);
 }
 
+/** What a change of a table knows of its request, which may have waited for any time. */
+export interface Caller {
+  readonly callerWatch: CallerWatch;
+  /** The step of the topology that this node obeyed when it read the head of the request. */
+  readonly stepWhenRead: number;
+}
+
 export class Lifecycle {
   constructor(
     readonly edge: Edge,
     /** Who makes the changes, for the cluster log. */
     readonly by: string = edge.node.self,
+    /** The request for which the changes are made, unless the node only finishes earlier ones. */
+    private readonly caller?: Caller,
   ) {}
 
   async create(table: Definition): Promise<void> {
@@ -51,6 +62,7 @@ export class Lifecycle {
     for (;;) {
       const { catalog, table, version } = await this.existing(name);
       const edited = edit(table);
+      this.refuseIfLate(table);
       if (!(await catalog.replace(name, version, edited))) continue;
       await this.tryToSettle(catalog, name);
       return edited;
@@ -64,9 +76,10 @@ export class Lifecycle {
         "Resource cannot be deleted as it is currently protected against deletion. Disable deletion protection first.",
       );
     }
+    this.refuseIfLate(table);
     const drop = ({ state }: ClusterView) =>
       phaseOf(state, table) === "live" ? this.edge.node.dropCommand(table.bucket) : undefined;
-    unlessRefused(await decideForAll(this, drop));
+    unlessRefused(await decideForAll({ edge: this.edge, by: this.by, callerWatch: this.caller?.callerWatch }, drop));
     await this.tryToSettle(catalog, name);
     return table;
   }
@@ -84,6 +97,15 @@ export class Lifecycle {
       }
       unlessRefused(await decideForAll(this, (view) => nextCommand(view, catalog, name)));
     }
+  }
+
+  /** A change may delete a table, an index or expired items, so its caller must still wait, and have known the table. */
+  private refuseIfLate({ name, bucket }: Definition): void {
+    if (this.caller === undefined) return;
+    const isNew = generationOf(localState(this.edge), bucket) > this.caller.stepWhenRead;
+    unlessRefused(
+      isNew ? mayBeLate(`the table ${name} has been created since this request came`) : this.caller.callerWatch(),
+    );
   }
 
   /** The change holds by now, and others will finish it. After an error the client would repeat it, and be refused. */

@@ -114,7 +114,7 @@ function administer(call: RequestCall, name: string): Lifecycle {
   call.requireRole("admin", name);
   const [token, address] = [edge.access?.tokenOf(request)?.id, request.socket.remoteAddress];
   edge.log.info("administration", { request: `${targetOf(request).name} ${name}`, token, address });
-  return new Lifecycle(edge, operatorOf(call));
+  return new Lifecycle(edge, operatorOf(call), call.caller);
 }
 
 function change(call: RequestCall, name: string, edit: (table: Definition) => Definition): Promise<Definition> {

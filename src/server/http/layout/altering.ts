@@ -49,7 +49,7 @@ export function laterRefusal(call: Decider, view: ClusterView, chosen: readonly 
   return refusal === undefined ? undefined : conflict(refusal);
 }
 
-export function featuresIn({ state }: ClusterView, bucket: string): BucketFeatures {
+export function featuresIn({ state }: Pick<ClusterView, "state">, bucket: string): BucketFeatures {
   return state.topology.features?.get(bucket) ?? { indexes: [] };
 }
 

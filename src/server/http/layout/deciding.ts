@@ -26,7 +26,7 @@ const QUEUES = new WeakMap<Edge, ChangeQueue>();
 
 type AtNode = Pick<RouteCall, "edge">;
 /** Who changes the cluster: a request, or a part of the node that gives the name for the log itself. */
-export type Decider = Pick<RouteCall, "edge" | "request"> | (AtNode & { readonly by: string });
+export type Decider = Pick<RouteCall, "edge" | "callerWatch"> & (Pick<RouteCall, "request"> | { readonly by: string });
 type Chosen = Command | Problem | undefined;
 type Choice = (view: ClusterView) => Chosen | Promise<Chosen>;
 
@@ -117,7 +117,12 @@ export async function decideForAll(call: Decider, choose: Choice): Promise<Clust
   return decided;
 }
 
-async function decideNow(call: AtNode, by: string, choose: Choice, queue: ChangeQueue): Promise<ClusterView | Problem> {
+async function decideNow(
+  call: Decider,
+  by: string,
+  choose: Choice,
+  queue: ChangeQueue,
+): Promise<ClusterView | Problem> {
   const young = call.edge.reports.clusterLog();
   // A program may create its buckets as soon as a new cluster is ready. A read waits for the first leader.
   if (young?.state === undefined && young?.whyNoState === BEING_FOUNDED)
@@ -133,9 +138,11 @@ async function decideNow(call: AtNode, by: string, choose: Choice, queue: Change
     const refusal =
       ("request" in call ? tableCommandRefusal(view.state, command) : undefined) ?? refusalOf(view.state, command);
     if (refusal !== undefined) return conflict(refusal);
+    const late = call.callerWatch?.();
+    if (late !== undefined) return late;
     const log = clusterLogOf(call) as ClusterLogApi;
     const outcome = await new Promise<ProposalOutcome>((resolve) => {
-      log.propose(command, view.state.revision, by, resolve);
+      log.propose(command, view.state.revision, by, resolve, () => call.callerWatch?.() === undefined);
     });
     if (outcome.kind !== "stale")
       return problemOfOutcome(log, outcome) ?? { ...view, state: log.state as ClusterState };

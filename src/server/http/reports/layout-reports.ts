@@ -117,11 +117,23 @@ export const CREATED_BUCKET = report("CreatedBucket", {
   ...BUCKET_FIELDS,
 });
 
+export type Generations = TypeOf<typeof GENERATIONS>;
+export const GENERATIONS = report("Generations", {
+  node: NODE,
+  bucket: text("The bucket's name."),
+  generation: count("The generation of the bucket, which changes with each drop; 0 if there is no such bucket."),
+  feed: count("The generation of its feed; 0 if it has none."),
+  indexes: z.array(
+    report("IndexGeneration", { name: text("The index's name."), generation: count("Its generation.") }),
+  ),
+  clockMs: count("The node's clock, in milliseconds since 1970."),
+});
+
 export type DroppedBucket = TypeOf<typeof DROPPED_BUCKET>;
 export const DROPPED_BUCKET = report("DroppedBucket", {
   node: NODE,
   bucket: text("Its name."),
-  dropped: flag("False: it was dropped already."),
+  dropped: flag("False: it, or the named generation, was dropped already."),
   declared: flag("Whether it goes on, empty, because cluster.yaml declares it."),
 });
 

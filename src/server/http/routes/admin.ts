@@ -2,6 +2,7 @@
  * The administrative routes: the state of the cluster, owners of keys, hints, repair, health, metrics and the
  * description of the API. Each is one declaration (route.ts), and server/admin-app.ts serves them.
  */
+
 import { LOG_LEVELS, type Log, type LogLevel } from "../../../core/ports.js";
 import { DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
 import { badRequest, overloaded, Problem } from "../problem.js";
@@ -14,6 +15,7 @@ import { BUCKET_ROUTES } from "./buckets.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
 import { DROP_BUCKET_ROUTE } from "./drop-bucket.js";
 import { FEED_ROUTES } from "./feeds.js";
+import { GENERATIONS_ROUTE } from "./generations.js";
 import { INDEX_ROUTES } from "./indexes.js";
 import { JOBS_ROUTE } from "./jobs.js";
 import { LAYOUT_ROUTES } from "./layout.js";
@@ -86,6 +88,7 @@ export const ROUTES: readonly Route[] = [
   ...LAYOUT_ROUTES,
   ...CLUSTER_LOG_ROUTES,
   ...BUCKET_ROUTES,
+  GENERATIONS_ROUTE,
   DROP_BUCKET_ROUTE,
   ...FEED_ROUTES,
   ...INDEX_ROUTES,
@@ -247,10 +250,11 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/data-loss/accept",
     role: "admin",
     name: "acceptDataLoss",
+    destroys: true,
     summary:
       "Accepts that data is lost because too many disks were replaced at once. Reads of lost keys then answer 404.",
     answer: { schema: reports.ACCEPTED_LOSS, description: "What was accepted." },
-    problems: ["forbidden"],
+    problems: ["bad-request", "forbidden", "unavailable"],
     handle: ({ edge: { node } }) => ({ node: node.self, accepted: node.acceptLoss() }),
   }),
   route({

@@ -27,11 +27,11 @@ import { answerText } from "../json-values.js";
 import { changedValue, isPostKind, JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { badRequest, methodNotAllowed, Problem, problemOf } from "../problem.js";
-import { expectedBytes, readBody } from "../server/body.js";
+import { withBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
-import { refuse, sendProblem, sendText } from "../server/responses.js";
+import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
 import { type MergedOutcome, mergeReads, siblingOf } from "../sibling-answers.js";
 import { type ParsedBatch, parseBatch } from "./batch-request.js";
 import { resultOf } from "./read-key.js";
@@ -58,18 +58,12 @@ function beginBatch(edge: Edge, request: HttpRequest, response: HttpResponse): P
   if (options instanceof Problem) return options;
   const attempt = attemptOf(headers, { repeatedMs: undefined });
   if (attempt instanceof Problem) return attempt;
-  const bytesMax = edge.limits.batchBytesMax;
-  const bodyBytes = expectedBytes(headers, bytesMax);
-  const refusal = edge.enter(bodyBytes);
-  if (refusal !== undefined) return refusal;
-  readBody(edge, request, response, { what: "a batch", bytesMax }, (body) => {
-    if (body === undefined) return edge.leave(bodyBytes);
-    const parsed = admitted(edge, allowed(edge, request, parseBatch(edge, body, { idKey, attempt, ...options })));
-    if (!(parsed instanceof Problem)) return run(edge, response, parsed, bodyBytes);
-    edge.leave(bodyBytes);
-    sendProblem(edge, response, parsed);
-  });
-  return undefined;
+  return withBody(
+    { edge, request, response },
+    { what: "a batch", bytesMax: edge.limits.batchBytesMax },
+    (body) => admitted(edge, allowed(edge, request, parseBatch(edge, body, { idKey, attempt, ...options }))),
+    (parsed, bodyBytes) => run(edge, response, parsed, bodyBytes),
+  );
 }
 
 function conditionRefusal(headers: IncomingHttpHeaders): Problem | undefined {
@@ -95,11 +89,15 @@ function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: 
     operation: "batch",
     scope: { keys: [...batch.request.writes, ...batch.request.reads] },
   }));
-  edge.reads.batch(batch.request, (outcome) => {
-    warnOfSiblings(edge, batch, outcome);
-    if (batch.merge) mergeReads(edge, batch.request.reads, outcome.reads, (reads) => finish({ ...outcome, reads }));
-    else finish(outcome);
-  });
+  const answer = guarded(edge, response, finish);
+  edge.reads.batch(
+    batch.request,
+    guarded(edge, response, (outcome) => {
+      warnOfSiblings(edge, batch, outcome);
+      if (batch.merge) mergeReads(edge, batch.request.reads, outcome.reads, (reads) => answer({ ...outcome, reads }));
+      else answer(outcome);
+    }),
+  );
   function finish(outcome: BatchOutcome): void {
     edge.leave(bodyBytes, itemsOf(batch));
     record(edge, batch, outcome, startedMs);

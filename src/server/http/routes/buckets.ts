@@ -21,7 +21,7 @@ import { asInFile, CHANGEABLE_SETTINGS, type GivenSettings } from "../layout/par
 import { badRequest, Problem } from "../problem.js";
 import { quoted } from "../query.js";
 import { BUCKETS, type BucketsReport, CHANGED_BUCKET, type ChangedBucket } from "../reports/bucket-reports.js";
-import { mayExist } from "./drop-bucket.js";
+import { mayExist } from "./generations.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 type Change = GivenSettings & {
@@ -71,6 +71,8 @@ export const BUCKET_ROUTES: readonly Route[] = [
     summary: "Overrides settings of a bucket at all nodes, or resets them. Those that are not named stay as they are.",
     subject: "a change of a bucket",
     parameters: { ...CHANGEABLE_SETTINGS, reset: RESET, checkFeed: CHECK_FEED },
+    // A ttl that is set late would delete later writes.
+    destroys: true,
     answer: { schema: CHANGED_BUCKET },
     problems: ["bad-request", "forbidden", "conflict", "bucket-dropped", "unavailable"],
     handle: changeBucket,

@@ -17,7 +17,7 @@ import { type KeyQuery, parseQuery } from "../query.js";
 import type { Edge } from "../server/edge.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
-import { refuse, sendProblem, sendText } from "../server/responses.js";
+import { fail, refuse, sendProblem, sendText } from "../server/responses.js";
 import { wrappedType } from "./batch.js";
 
 interface ChangesCall {
@@ -34,7 +34,7 @@ export function handleChanges(edge: Edge, request: HttpRequest, response: HttpRe
   if (bucket === undefined) return false;
   const query = queryOf(edge, request, bucket);
   if (query instanceof Problem) refuse(edge, request, response, query);
-  else void answer({ edge, request, response, bucket, query });
+  else answer({ edge, request, response, bucket, query }).catch((thrown) => fail(edge, response, thrown));
   return true;
 }
 
@@ -112,8 +112,7 @@ async function listingPageOf(call: ChangesCall, listing: Listing): Promise<Chang
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
-  const listed = await new ListingPage(edge, bucket, query, listing.after).read();
-  edge.leave(0);
+  const listed = await new ListingPage(edge, bucket, query, listing.after).read().finally(() => edge.leave(0));
   edge.time("list", bucket, startedMs);
   if (!listed.ok) return problemIn(bucket, listed);
   const next = listed.next ? listingCursor(bucket, { ...listing, after: listed.next }) : listing.feedCursor;

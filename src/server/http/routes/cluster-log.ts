@@ -58,9 +58,10 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     path: "/v1/log/recover",
     role: "admin",
     name: "recoverLog",
+    destroys: true,
     summary: "Begins a new cluster log from the newest that survives. Refused while most voters answer.",
     answer: { schema: CLUSTER_LOG, description: "The new cluster log." },
-    problems: ["forbidden", "conflict", "unavailable"],
+    problems: ["bad-request", "forbidden", "conflict", "unavailable"],
     async handle(call) {
       const log = clusterLogOf(call);
       if (log instanceof Problem) return log;
@@ -103,7 +104,7 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
         const rules = { defaults: settingsOf(view, ""), limits: call.edge.limits };
         const settings = newBucket(written, rules, view.state.topology.old.members);
         if (typeof settings === "string") return badRequest(settings);
-        const command = creation(view, name, settings);
+        const command = creation(call, view, name, settings);
         if (command instanceof Problem) return command;
         created = command !== undefined;
         return featuresRefusal(call, view, name, settings) ?? command;
@@ -153,7 +154,12 @@ function reportOf(node: string, log: ClusterLogApi, limit: number): ClusterLogRe
 /**
  * The command that creates a bucket, or why it cannot be created. Returns undefined if it exists with these settings.
  */
-function creation(view: ClusterView, name: string, settings: BucketConfig): Command | Problem | undefined {
+function creation(
+  call: RouteCall,
+  view: ClusterView,
+  name: string,
+  settings: BucketConfig,
+): Command | Problem | undefined {
   // The log still has the placement of a dropped bucket whose line has gone from the file.
   const wasDropped = view.state.topology.drops?.generations.has(name);
   const isKnown = (wasDropped ? view.config : view.state).buckets.has(name);
@@ -178,7 +184,11 @@ function creation(view: ClusterView, name: string, settings: BucketConfig): Comm
     const command = `murmur layout set --replication ${wanted}${isKnown ? ` --bucket ${name}` : ""}`;
     return conflict(`${subject}, with the replication ${was}: \`${command}\` changes that`);
   }
-  if (!isKnown) return { kind: "bucket", name, settings };
+  if (!isKnown) {
+    const command = { kind: "bucket", name, settings } as const;
+    const keepsRows = kindOfRows(present) === kindOfRows(settings) && was === wanted;
+    return keepsRows || call.edge.node.isDropped(name) ? command : inNewGeneration(call, view, command);
+  }
   // A program that creates its buckets at each start must not fail because an operator has changed one since.
   const differing = differences(present, settings);
   if (differing.length === 0 || differences(present.withoutOverrides ?? present, settings).length === 0)
@@ -192,6 +202,28 @@ function creation(view: ClusterView, name: string, settings: BucketConfig): Comm
   const line = declarationOf(name, settings, settingsOf(view, ""));
   const remedy = `write \`${line}\` under buckets in cluster.yaml, beside other settings that it has there, and restart one node after the other`;
   return conflict(`${subject}, and differs in ${names}: ${remedy}`);
+}
+
+/**
+ * Until its creation, requests take a bucket for one with the default settings. If those would store other rows, the bucket
+ * begins in a generation of its own, as after a drop, so that the requests which are under way never meet its rows.
+ */
+function inNewGeneration(
+  { edge }: RouteCall,
+  view: ClusterView,
+  command: Extract<Command, { kind: "bucket" }>,
+): Command | Problem {
+  const { state, reports } = view;
+  const owners = state.topology.old.owners[state.buckets.get("")?.placement ?? 0] ?? [];
+  const silent = owners.find((nodes) => !nodes.some((node) => reports.has(node)));
+  if (silent !== undefined) {
+    const cause = `${silent.join(", ")} may have keys of ${command.name} with the default settings, which its creation would delete`;
+    return new Problem("unavailable", `${cause}: start ${silent.length === 1 ? "that node" : "one of these nodes"}`);
+  }
+  const numbered = { ...command, isDisposable: true } as const;
+  // A node with very many buckets does not name them, and releases before 0.4.0 know no generations.
+  const areAllNamed = [...reports.keys()].every((node) => factsOf(view, node).buckets !== undefined);
+  return areAllNamed && edge.reports.clusterLog()?.releaseRefusal(numbered) === undefined ? numbered : command;
 }
 
 function differences(present: BucketConfig, wanted: BucketConfig): (keyof BucketConfig)[] {

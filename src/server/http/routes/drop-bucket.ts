@@ -2,14 +2,14 @@
  * `DELETE /v1/buckets/{bucket}`: drops a bucket with all its keys. core/cluster-log/drop.ts has the steps.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { isLater, type Position, positionOf } from "../../../core/cluster-log/state.js";
+import { type ClusterState, isLater, type Position, positionOf } from "../../../core/cluster-log/state.js";
 import { awaitsFence } from "../../../core/ring/generations.js";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
-import { type ClusterView, factsOf } from "../layout/cluster-view.js";
 import { type Decider, decide, localViewOf } from "../layout/deciding.js";
 import { badRequest, Problem } from "../problem.js";
 import { DROPPED_BUCKET, type DroppedBucket } from "../reports/layout-reports.js";
-import { type Route, route } from "./route.js";
+import { DROP_PARAMETERS, type DropQuery, generationOf, isMeant, mayExist, NONE } from "./generations.js";
+import { type Route, type RouteCall, route } from "./route.js";
 
 /** The drop holds in any case, so the answer waits no longer for slow nodes. */
 const SPREAD_MS_MAX = 5000;
@@ -21,18 +21,29 @@ export const DROP_BUCKET_ROUTE: Route = route({
   role: "admin",
   name: "dropBucket",
   summary: "Drops a bucket with its keys, its feed and its indexes. One that cluster.yaml declares goes on, empty.",
+  subject: "the drop of a whole bucket",
+  parameters: DROP_PARAMETERS,
+  destroys: true,
   answer: { schema: DROPPED_BUCKET },
   problems: ["bad-request", "forbidden", "not-found", "conflict", "unavailable"],
   handle: (call) => dropBucket(call, call.path.slice("/v1/buckets/".length)),
 });
 
-export async function dropBucket(call: Decider, bucket: string): Promise<DroppedBucket | Problem> {
+async function dropBucket(call: RouteCall<DropQuery>, bucket: string): Promise<DroppedBucket | Problem> {
   if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
   const { node } = call.edge;
+  // A creation goes on with the generation that the last drop has begun, so a request that came between them means none.
+  const generationIn = (state: ClusterState) =>
+    call.query.generation === undefined && isVacantIn(state, bucket) ? NONE : generationOf(state, bucket);
   let dropped = false;
   const view = await decide(call, (before) => {
-    dropped = mayExist(before, bucket);
-    if (dropped) return node.dropCommand(bucket);
+    dropped = false;
+    if (mayExist(before, bucket)) {
+      const meant = isMeant(call, before, `the bucket ${bucket}`, generationIn);
+      if (meant instanceof Problem) return meant;
+      dropped = meant;
+      return meant ? node.dropCommand(bucket) : undefined;
+    }
     if (before.state.topology.drops?.generations.has(bucket)) return undefined;
     return new Problem("not-found", `there is no bucket ${bucket}: \`murmur bucket list\` shows the buckets`);
   });
@@ -41,11 +52,8 @@ export async function dropBucket(call: Decider, bucket: string): Promise<Dropped
   return { node: view.self, bucket, dropped, declared: !node.isDropped(bucket) };
 }
 
-export function mayExist(view: ClusterView, bucket: string): boolean {
-  const { state, config, reports } = view;
-  if (config.buckets.has(bucket) || state.buckets.has(bucket) || state.topology.features?.has(bucket)) return true;
-  // A node with very many buckets does not name them.
-  return [...reports.keys()].some((node) => factsOf(view, node).buckets?.includes(bucket) !== false);
+function isVacantIn({ topology, buckets }: ClusterState, bucket: string): boolean {
+  return topology.drops?.generations.has(bucket) === true && !buckets.has(bucket);
 }
 
 /** Waits until no node that answers serves the old keys any more, and each of them can serve new ones. */

@@ -1,10 +1,12 @@
 /**
  * The routes that switch the feed of a bucket on and off. changes.ts reads a feed.
  */
+import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
 import { alterBucket, featuresIn } from "../layout/altering.js";
 import { badRequest, Problem } from "../problem.js";
 import { SWITCHED_FEED, type SwitchedFeed } from "../reports/layout-reports.js";
+import { DROP_PARAMETERS, type DropQuery, isMeant, NONE } from "./generations.js";
 import { type Route, type RouteCall, route } from "./route.js";
 
 const SWITCH = {
@@ -27,7 +29,10 @@ export const FEED_ROUTES: readonly Route[] = [
     method: "DELETE",
     name: "stopFeed",
     summary: "Switches off the feed of a bucket. Its journals are deleted, and its cursors expire.",
-    handle: (call) => switchFeed(call, bucketIn(call.path), false),
+    subject: "the end of a feed",
+    parameters: DROP_PARAMETERS,
+    destroys: true,
+    handle: (call) => stopFeed(call, bucketIn(call.path)),
   }),
 ];
 
@@ -43,4 +48,18 @@ export async function switchFeed(call: RouteCall, bucket: string, feed: boolean)
     return [{ kind: feed ? "feed-on" : "feed-off", bucket }];
   });
   return view instanceof Problem ? view : { node: view.self, bucket, feed, changed };
+}
+
+async function stopFeed(call: RouteCall<DropQuery>, bucket: string): Promise<SwitchedFeed | Problem> {
+  if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
+  const generationIn = (state: ClusterState) => featuresIn({ state }, bucket).feed?.number ?? NONE;
+  let changed = false;
+  const view = await alterBucket(call, (before) => {
+    const isOn = generationIn(before.state) !== NONE;
+    const meant = !isOn || isMeant(call, before, `the feed of ${bucket}`, generationIn);
+    if (meant instanceof Problem) return meant;
+    changed = isOn && meant;
+    return meant ? [{ kind: "feed-off", bucket }] : [];
+  });
+  return view instanceof Problem ? view : { node: view.self, bucket, feed: generationIn(view.state) !== NONE, changed };
 }

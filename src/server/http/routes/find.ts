@@ -17,7 +17,7 @@ import { badRequest, methodNotAllowed, Problem } from "../problem.js";
 import { parseQuery, quoted } from "../query.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
-import { refuse, sendText } from "../server/responses.js";
+import { guarded, refuse, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
 import { sendFailure } from "./read-key.js";
 
@@ -69,15 +69,18 @@ function beginFind(
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
-  edge.reads.find({ bucket, index: name, query, isReverse, after, itemsMax, level, deadlineMs, hedge }, (outcome) => {
-    edge.leave(0);
-    edge.count("read", bucket, level, outcome.ok ? "ok" : outcome.failure.kind);
-    edge.recordPage("find", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
-    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-    const items = outcome.items.map((item) => itemOf(bucket, item, settings.isAgreed === true));
-    const next = outcome.next === undefined ? null : pageTokenOf(scope, outcome.next);
-    sendText(edge, response, 200, JSON_TYPE, answerText({ items, next }, parameters.values));
-  });
+  edge.reads.find(
+    { bucket, index: name, query, isReverse, after, itemsMax, level, deadlineMs, hedge },
+    guarded(edge, response, (outcome) => {
+      edge.leave(0);
+      edge.count("read", bucket, level, outcome.ok ? "ok" : outcome.failure.kind);
+      edge.recordPage("find", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+      if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+      const items = outcome.items.map((item) => itemOf(bucket, item, settings.isAgreed === true));
+      const next = outcome.next === undefined ? null : pageTokenOf(scope, outcome.next);
+      sendText(edge, response, 200, JSON_TYPE, answerText({ items, next }, parameters.values));
+    }),
+  );
   return undefined;
 }
 

@@ -1,6 +1,7 @@
 /**
  * The routes that list, create and drop secondary indexes. find.ts queries one.
  */
+import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { indexesFault, indexFault } from "../../../core/config/index-definition.js";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
 import { alterBucket, featuresIn } from "../layout/altering.js";
@@ -9,6 +10,7 @@ import { conflict } from "../layout/deciding.js";
 import { badRequest, Problem } from "../problem.js";
 import { CHANGED_INDEX, type ChangedIndex, INDEXES } from "../reports/index-reports.js";
 import { noSuchIndex } from "./find.js";
+import { DROP_PARAMETERS, type DropQuery, isMeant, NONE } from "./generations.js";
 import { bucketParameter, type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 const FIELDS: Parameter<string[]> = {
@@ -50,6 +52,9 @@ export const INDEX_ROUTES: readonly Route[] = [
     role: "admin",
     name: "dropIndex",
     summary: "Drops a secondary index. The values stay, and the nodes delete its entries in the background.",
+    subject: "the drop of an index",
+    parameters: DROP_PARAMETERS,
+    destroys: true,
     answer: { schema: CHANGED_INDEX, description: "It is gone." },
     problems: ["bad-request", "forbidden", "no-such-index", "conflict", "unavailable"],
     handle: dropIndex,
@@ -76,12 +81,17 @@ async function createIndex(call: RouteCall, fields: readonly string[]): Promise<
   return view instanceof Problem ? view : { node: view.self, bucket, name, fields, changed };
 }
 
-async function dropIndex(call: RouteCall): Promise<ChangedIndex | Problem> {
+async function dropIndex(call: RouteCall<DropQuery>): Promise<ChangedIndex | Problem> {
   const { bucket, name } = namesIn(call);
   if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
   let fields: readonly string[] | undefined;
   let unknown: Problem | undefined;
+  const generationIn = (state: ClusterState) =>
+    featuresIn({ state }, bucket).indexes.find((index) => index.name === name)?.number ?? NONE;
   const view = await alterBucket(call, (before) => {
+    const what = `the index ${name} of ${bucket}`;
+    const meant = generationIn(before.state) === NONE || isMeant(call, before, what, generationIn);
+    if (meant !== true) return meant || new Problem("no-such-index", `${what} is of another generation, and stays`);
     const { indexes } = featuresIn(before, bucket);
     fields ??= indexes.find((index) => index.name === name)?.fields;
     unknown = noSuchIndex(bucket, name, indexes);

@@ -21,7 +21,8 @@ export function handleKey(edge: Edge, request: HttpRequest, response: HttpRespon
   const problem =
     address instanceof Problem
       ? address
-      : (edge.addressRefusal(address) ?? dispatch({ edge, request, response, address, queryText }));
+      : (edge.addressRefusal(address) ??
+        dispatch({ edge, request, response, address, queryText, checkedAtStep: edge.node.step }));
   if (problem !== undefined) refuse(edge, request, response, problem);
   return true;
 }

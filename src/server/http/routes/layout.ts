@@ -67,6 +67,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     ...CHANGING,
     path: "/v1/layout/remove",
     name: "removeMembers",
+    destroys: true,
     summary: "Stages that members leave. One that has died while it was leaving is given up at once.",
     parameters: { node: NODES },
     async handle(call) {
@@ -93,6 +94,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     ...CHANGING,
     path: "/v1/layout/replace",
     name: "replaceMember",
+    destroys: true,
     summary: "Stages that a new node takes the place of a member, with its weight.",
     parameters: {
       member: requiredName("member", "The one that leaves."),
@@ -115,6 +117,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     ...CHANGING,
     path: "/v1/layout/set",
     name: "setLayout",
+    destroys: true,
     summary: "Stages another rack, datacenter or weight for members, or another replication.",
     parameters: {
       node: SOME_NODES,
@@ -157,6 +160,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     method: "DELETE",
     path: "/v1/layout/plan",
     name: "dropPlan",
+    destroys: true,
     summary: "Drops what is staged.",
     handle: (call) => reported(decide(call, ({ state }) => state.staged && UNSTAGE)),
   }),
@@ -164,6 +168,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     ...CHANGING,
     path: "/v1/layout/commit",
     name: "commitPlan",
+    destroys: true,
     summary: "Begins the staged changes. The data move afterwards, while the cluster serves.",
     parameters: {
       plan: {
@@ -184,6 +189,7 @@ export const LAYOUT_ROUTES: readonly Route[] = [
     ...CHANGING,
     path: "/v1/layout/cancel",
     name: "cancelChange",
+    destroys: true,
     summary: "Drops what is staged, or cancels the change under way as long as that still copies.",
     handle: (call) => reported(decide(call, ({ state }) => (state.staged ? UNSTAGE : { kind: "cancel" }))),
   }),

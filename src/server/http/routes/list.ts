@@ -13,7 +13,7 @@ import { badRequest, methodNotAllowed, Problem } from "../problem.js";
 import { parseQuery } from "../query.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
-import { refuse, sendText } from "../server/responses.js";
+import { guarded, refuse, sendText } from "../server/responses.js";
 import { sendFailure } from "./read-key.js";
 
 /** The position in a page token; undefined if `text` is not one of this bucket. */
@@ -55,15 +55,18 @@ function beginList(
   if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
   const { level, deadlineMs, keysMax, hedge, prefix } = query;
-  edge.reads.list({ bucket, after, prefix, keysMax, level, deadlineMs, hedge }, (outcome) => {
-    edge.leave(0);
-    edge.recordPage("list", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
-    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-    const keys = outcome.keys.filter((key) => isUtf8(key)).map((key) => asBuffer(key).toString());
-    const binary = keys.length === outcome.keys.length ? undefined : outcome.keys.filter((key) => !isUtf8(key));
-    const keys64 = binary?.map((key) => asBuffer(key).toString("base64url"));
-    const next = outcome.next === undefined ? null : pageToken(bucket, outcome.next);
-    sendText(edge, response, 200, "application/json", JSON.stringify({ keys, keys64, next }));
-  });
+  edge.reads.list(
+    { bucket, after, prefix, keysMax, level, deadlineMs, hedge },
+    guarded(edge, response, (outcome) => {
+      edge.leave(0);
+      edge.recordPage("list", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+      if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+      const keys = outcome.keys.filter((key) => isUtf8(key)).map((key) => asBuffer(key).toString());
+      const binary = keys.length === outcome.keys.length ? undefined : outcome.keys.filter((key) => !isUtf8(key));
+      const keys64 = binary?.map((key) => asBuffer(key).toString("base64url"));
+      const next = outcome.next === undefined ? null : pageToken(bucket, outcome.next);
+      sendText(edge, response, 200, "application/json", JSON.stringify({ keys, keys64, next }));
+    }),
+  );
   return undefined;
 }

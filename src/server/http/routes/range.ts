@@ -17,9 +17,10 @@ import { JSON_TYPE } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { badRequest, methodNotAllowed, Problem } from "../problem.js";
 import { type KeyQuery, ownersCount, parseQuery, quoted } from "../query.js";
+import { hasBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
-import { refuse, sendProblem, sendText } from "../server/responses.js";
+import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
 import { tableWriteRefusal } from "../table-buckets.js";
 import { worstProblem, wrappedType } from "./batch.js";
@@ -37,7 +38,7 @@ const READING_SHARE = 0.5;
  * deletes the rest.
  */
 function deleteRange(call: HttpCall): Problem | undefined {
-  const { edge, response, address, queryText } = call;
+  const { edge, response, address, queryText, checkedAtStep } = call;
   const bucket = edge.bucket(address.bucket);
   const query = tableWriteRefusal(bucket) ?? parseQuery("range-delete", queryText, bucket, edge.limits);
   if (query instanceof Problem) return query;
@@ -50,45 +51,57 @@ function deleteRange(call: HttpCall): Problem | undefined {
   const cellsMax = Math.min(query.keysMax, edge.batchItemsMax);
   const readLevel = readLevelBefore(level, ownersCount(bucket.replication));
   const page = { ...address, from, to, cellsMax, level: readLevel, hedge, readRepair: true };
-  edge.reads.range({ ...page, deadlineMs: query.deadlineMs * READING_SHARE }, (outcome) => {
-    const finish = (problem?: Problem) => {
-      edge.leave(0);
-      edge.time("batch", address.bucket, startedMs);
-      if (problem !== undefined) sendProblem(edge, response, problem);
-    };
-    if (!outcome.ok) {
-      finish();
-      return sendFailure(edge, response, outcome.failure);
-    }
-    // Each delete counts as a request under way. So far, this request counts as one.
-    const others = Math.max(0, outcome.cells.length - 1);
-    const overload = edge.enter(0, others);
-    if (overload !== undefined) return finish(overload);
-    const deadlineMs = timeLeftMs(query.deadlineMs, performance.now() - startedMs);
-    const writes = outcome.cells.map((cell) => deleteOf(address, cell, { ...query, deadlineMs }));
-    edge.node.batch({ reads: [], writes }, ({ writes: outcomes }) => {
-      edge.leave(0, others);
-      for (const each of outcomes) edge.count("write", address.bucket, level, each.ok ? "ok" : each.failure.kind);
-      const problem = failureOf(writes, outcomes);
-      finish(problem);
-      if (problem === undefined) answer(edge, response, outcome);
-    });
-  });
+  edge.reads.range(
+    { ...page, deadlineMs: query.deadlineMs * READING_SHARE },
+    guarded(edge, response, (outcome) => {
+      const finish = (problem?: Problem) => {
+        edge.leave(0);
+        edge.time("batch", address.bucket, startedMs);
+        if (problem !== undefined) sendProblem(edge, response, problem);
+      };
+      if (!outcome.ok) {
+        finish();
+        return sendFailure(edge, response, outcome.failure);
+      }
+      // Each delete counts as a request under way. So far, this request counts as one.
+      const others = Math.max(0, outcome.cells.length - 1);
+      const overload = edge.enter(0, others);
+      if (overload !== undefined) return finish(overload);
+      const deadlineMs = timeLeftMs(query.deadlineMs, performance.now() - startedMs);
+      const writes = outcome.cells.map((cell) => ({
+        ...deleteOf(address, cell, { ...query, deadlineMs }),
+        checkedAtStep,
+      }));
+      edge.node.batch(
+        { reads: [], writes },
+        guarded(edge, response, ({ writes: outcomes }) => {
+          edge.leave(0, others);
+          for (const each of outcomes) edge.count("write", address.bucket, level, each.ok ? "ok" : each.failure.kind);
+          const problem = failureOf(writes, outcomes);
+          finish(problem);
+          if (problem === undefined) answer(edge, response, outcome);
+        }),
+      );
+    }),
+  );
   return undefined;
 }
 
 /** Clears the whole range in one write. The request has been admitted. */
-function clearRange({ edge, response, address }: HttpCall, query: KeyQuery): undefined {
+function clearRange({ edge, response, address, checkedAtStep }: HttpCall, query: KeyQuery): undefined {
   const startedMs = performance.now();
   const { level, deadlineMs } = query;
-  edge.node.clear({ ...address, ...boundsOf(query), level, deadlineMs }, (outcome) => {
-    edge.leave(0);
-    edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
-    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-    const headers: string[] = [];
-    addTiming(headers, outcome.replicas);
-    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ cleared: true, next: null }), headers);
-  });
+  edge.node.clear(
+    { ...address, ...boundsOf(query), level, deadlineMs, checkedAtStep },
+    guarded(edge, response, (outcome) => {
+      edge.leave(0);
+      edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+      if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+      const headers: string[] = [];
+      addTiming(headers, outcome.replicas);
+      sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ cleared: true, next: null }), headers);
+    }),
+  );
 }
 
 /** The bounds of the cells that `from`, `to` and `prefix` select together. */
@@ -132,7 +145,8 @@ export function handleRange(edge: Edge, request: HttpRequest, response: HttpResp
   const problem =
     address instanceof Problem
       ? address
-      : (edge.addressRefusal(address) ?? beginRange({ edge, request, response, address, queryText }));
+      : (edge.addressRefusal(address) ??
+        beginRange({ edge, request, response, address, queryText, checkedAtStep: edge.node.step }));
   if (problem !== undefined) refuse(edge, request, response, problem);
   return true;
 }
@@ -152,20 +166,23 @@ function beginRange(call: HttpCall): Problem | undefined {
   const { isReverse, isCount, level, deadlineMs, hedge, readRepair } = query;
   const cellsMax = isCount ? edge.limits.rangeItemsMax : query.keysMax;
   const asked = { ...address, from, to, isReverse, isCount, cellsMax, level, deadlineMs, hedge, readRepair };
-  edge.reads.range(asked, (outcome) => {
-    edge.leave(0);
-    edge.record("read", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
-    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-    const next = outcome.next === undefined ? null : asBuffer(outcome.next).toString();
-    const headers: string[] = [];
-    addTiming(headers, outcome.replicas);
-    for (const { view } of outcome.cells) edge.siblingWarnings.check(address.bucket, address.key, view);
-    const settings = edge.bucket(address.bucket);
-    const type = wrappedType(settings);
-    const cells = outcome.cells.map((cell) => cellOf(address, cell, settings.isAgreed === true));
-    const body = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
-    sendText(edge, response, 200, JSON_TYPE, answerText(body, query.values), headers);
-  });
+  edge.reads.range(
+    asked,
+    guarded(edge, response, (outcome) => {
+      edge.leave(0);
+      edge.record("read", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+      if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+      const next = outcome.next === undefined ? null : asBuffer(outcome.next).toString();
+      const headers: string[] = [];
+      addTiming(headers, outcome.replicas);
+      for (const { view } of outcome.cells) edge.siblingWarnings.check(address.bucket, address.key, view);
+      const settings = edge.bucket(address.bucket);
+      const type = wrappedType(settings);
+      const cells = outcome.cells.map((cell) => cellOf(address, cell, settings.isAgreed === true));
+      const body = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
+      sendText(edge, response, 200, JSON_TYPE, answerText(body, query.values), headers);
+    }),
+  );
   return undefined;
 }
 
@@ -174,8 +191,7 @@ function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
   for (const name of ["murmur-context", "idempotency-key"]) {
     if (headers[name] !== undefined) return badRequest(`${name} is for a single cell; delete that cell with ?sort=`);
   }
-  const { "content-length": length = "0", "transfer-encoding": coding } = headers;
-  if (Number(length) > 0 || coding !== undefined) return badRequest(NO_BODY);
+  if (hasBody(headers)) return badRequest(NO_BODY);
   return conditionalWriteRefusal(headers);
 }
 

@@ -29,7 +29,7 @@ import type { KeyQuery } from "../query.js";
 import { rememberingParser } from "../repeated-query.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
-import { sendProblem, sendTogether } from "../server/responses.js";
+import { guarded, sendProblem, sendTogether } from "../server/responses.js";
 import {
   type MergedOutcome,
   mergeSiblings,
@@ -84,19 +84,19 @@ export function read(call: HttpCall): Problem | undefined {
   const isInParts = part === undefined ? undefined : true;
   const lateNode = call.request.headers["murmur-late"] as string | undefined;
   const startedMs = performance.now();
-  const finish = (outcome: MergedOutcome): void => {
+  const finish = guarded(edge, response, (outcome: MergedOutcome) => {
     edge.leave(0);
     edge.record("read", address.bucket, level, resultOf(outcome), startedMs);
     if (!outcome.ok) sendFailure(edge, response, outcome.failure);
     else answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) });
-  };
+  });
   edge.reads.read(
     { bucket: address.bucket, key: address.key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode },
-    (outcome) => {
+    guarded(edge, response, (outcome) => {
       if (outcome.ok) edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
       if (query.merge) mergeSiblings(edge.mergers, address, outcome, finish);
       else finish(outcome);
-    },
+    }),
   );
   return undefined;
 }

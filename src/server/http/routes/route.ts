@@ -11,6 +11,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ZodType } from "zod";
+import type { ClusterState } from "../../../core/cluster-log/state.js";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Log } from "../../../core/ports.js";
 import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../address.js";
@@ -18,6 +19,7 @@ import { COUNT_SCHEMA, type Json } from "../openapi/schemas.js";
 import { badRequest, Problem, type ProblemCode } from "../problem.js";
 import { quoted } from "../query.js";
 import type { TypeOf } from "../reports/fields.js";
+import type { CallerWatch } from "../server/caller-watch.js";
 import type { Edge } from "../server/edge.js";
 import type { Survey } from "../survey/survey.js";
 import type { Role } from "../tokens.js";
@@ -59,6 +61,10 @@ export interface RouteCall<Query = unknown> extends Services {
   /** The path as it came, not decoded. */
   readonly path: string;
   readonly query: Query;
+  /** Only routes that destroy something have it. A change of the cluster log asks it once more before it is proposed. */
+  readonly callerWatch?: CallerWatch | undefined;
+  /** For the same routes, the state of the cluster that this node knew when it read the head of the request. */
+  readonly stateWhenRead?: ClusterState | undefined;
 }
 
 export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
@@ -72,8 +78,13 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   readonly name: string;
   readonly summary: string;
   readonly description?: string;
-  /** The parameters of the query. Others are refused, but a route without any ignores the query. */
+  /** The parameters of the query. Others are refused, but a route that has none and destroys nothing ignores the query. */
   readonly parameters?: { readonly [Name in keyof Query]: Parameter<Query[Name]> };
+  /**
+   * Set if the route may delete data, replicas, tokens or a plan. It then refuses a body, and does nothing once its caller
+   * may have given up. A parameter `deadline` says when that is.
+   */
+  readonly destroys?: true;
   /** What the refusal of another parameter calls the request, such as `a flush`. Default: its method and path. */
   readonly subject?: string;
   /** A description of the request's body, if the handler reads one. */
@@ -116,14 +127,18 @@ export function parametersOf(route: Route): readonly (readonly [name: string, pa
   return Object.entries(route.parameters ?? {});
 }
 
+export function subjectOf(route: Route): string {
+  return route.subject ?? `${route.method} ${route.path}`;
+}
+
 /** The values of a route's parameters in the target of a request line, or the first mistake. */
 export function queryOf(route: Route, target: string, limits: Limits): Record<string, unknown> | Problem {
   const parameters = parametersOf(route);
   const names = parameters.map(([name]) => name);
   const given = new URLSearchParams(splitTarget(target).queryText);
-  if (names.length > 0 && [...given.keys()].some((name) => !names.includes(name))) {
+  if ((names.length > 0 || route.destroys) && [...given.keys()].some((name) => !names.includes(name))) {
     const known = names.join(", ").replace(/, (?=\w+$)/, " and ");
-    return badRequest(`${route.subject ?? `${route.method} ${route.path}`} takes no parameter but ${known}`);
+    return badRequest(`${subjectOf(route)} takes no parameter${known && ` but ${known}`}`);
   }
   const query: Record<string, unknown> = {};
   for (const [name, parameter] of parameters) {

@@ -88,6 +88,7 @@ export const TOKEN_ROUTES: readonly Route[] = [
     method: "DELETE",
     path: "/v1/tokens/{id}",
     name: "revokeToken",
+    destroys: true,
     summary: "Revokes an access token for ever.",
     answer: { schema: REVOKED_TOKEN, description: "Revoked." },
     handle({ edge, path }) {

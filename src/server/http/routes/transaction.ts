@@ -23,11 +23,11 @@ import { answerText } from "../json-values.js";
 import { JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { badRequest, limitProblem, methodNotAllowed, Problem, problemOf } from "../problem.js";
-import { expectedBytes, readBody } from "../server/body.js";
+import { withBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
-import { refuse, sendProblem, sendText } from "../server/responses.js";
+import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
 import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
@@ -56,18 +56,15 @@ function begin(edge: Edge, request: HttpRequest, response: HttpResponse): Proble
   const caller = callerOf(headers);
   if (caller instanceof Problem) return caller;
   const beganMs = attempt && Math.floor(attempt.begunUs / US_PER_MS);
-  const bytesMax = edge.limits.batchBytesMax;
-  const bodyBytes = expectedBytes(headers, bytesMax);
-  const refusal = headerRefusal(headers) ?? edge.enter(bodyBytes);
-  if (refusal !== undefined) return refusal;
-  readBody(edge, request, response, { what: "a transaction", bytesMax }, (body) => {
-    if (body === undefined) return edge.leave(bodyBytes);
-    const parsed = admitted(edge, request, parseTransaction(edge, body, idKey));
-    if (!(parsed instanceof Problem)) return run(edge, response, withFields(parsed, { beganMs, caller }), bodyBytes);
-    edge.leave(bodyBytes);
-    sendProblem(edge, response, parsed);
-  });
-  return undefined;
+  return (
+    headerRefusal(headers) ??
+    withBody(
+      { edge, request, response },
+      { what: "a transaction", bytesMax: edge.limits.batchBytesMax },
+      (body) => admitted(edge, request, parseTransaction(edge, body, idKey)),
+      (parsed, bodyBytes) => run(edge, response, withFields(parsed, { beganMs, caller }), bodyBytes),
+    )
+  );
 }
 
 function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
@@ -117,20 +114,24 @@ function run(edge: Edge, response: HttpResponse, transaction: ParsedTransaction,
     );
   };
   if (reads.length > 0) {
-    return edge.reads.readTogether({ keys: reads, deadlineMs }, (outcome) => {
-      end(outcome.ok ? "ok" : outcome.failure.kind);
-      if (outcome.ok) sendValues(edge, response, transaction, outcome.views);
-      else sendProblem(edge, response, problemOf(outcome.failure, []));
-    });
+    return edge.reads.readTogether(
+      { keys: reads, deadlineMs },
+      guarded(edge, response, (outcome) => {
+        end(outcome.ok ? "ok" : outcome.failure.kind);
+        if (outcome.ok) sendValues(edge, response, transaction, outcome.views);
+        else sendProblem(edge, response, problemOf(outcome.failure, []));
+      }),
+    );
   }
-  const answer = (outcome: TransactOutcome): void => {
+  const answer = guarded(edge, response, (outcome: TransactOutcome) => {
     end(outcome.ok ? "ok" : outcome.failure.kind);
     if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
     const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
     sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results }));
-  };
+  });
+  const checkedAtStep = edge.node.step;
   keepExpiries(edge, transaction, answer, (kept, leftMs) =>
-    edge.reads.transact({ ...transaction, writes: kept, deadlineMs: leftMs }, answer),
+    edge.reads.transact({ ...transaction, writes: kept, deadlineMs: leftMs, checkedAtStep }, answer),
   );
 }
 

@@ -39,10 +39,10 @@ import { conditionalWriteRefusal, conditionOf } from "../preconditions.js";
 import { badRequest, Problem } from "../problem.js";
 import { type KeyQuery, parseQuery } from "../query.js";
 import { rememberingParser } from "../repeated-query.js";
-import { expectedBytes, readBody } from "../server/body.js";
+import { hasBody, saysNothing, UNWANTED_BODY, withBody } from "../server/body.js";
 import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
-import { sendProblem, sendTogether } from "../server/responses.js";
+import { guarded, sendTogether } from "../server/responses.js";
 import { tableWriteRefusal } from "../table-buckets.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
 import { sendFailure } from "./read-key.js";
@@ -51,7 +51,7 @@ const parsePutQuery = rememberingParser("put");
 
 /** Begins the request, or returns why it is refused. */
 export function put(call: HttpCall): Problem | undefined {
-  const { edge, request, response, address, queryText } = call;
+  const { edge, request, address, queryText } = call;
   const { headers } = request;
   const bucket = edge.bucket(address.bucket);
   const unsupported = tableWriteRefusal(bucket) ?? putRefusal(bucket) ?? bodyEncodingRefusal(headers);
@@ -65,15 +65,15 @@ export function put(call: HttpCall): Problem | undefined {
   const refusedStamp =
     idWithStampRefusal(options.idKey, query.stampUs) ?? stampRefusal(edge, query.stampUs, options.context);
   if (refusedStamp !== undefined) return refusedStamp;
-  const bodyBytes = expectedBytes(headers, edge.limits.valueBytesMax);
-  const refusal = (query.keepsExpiry ? keepRefusal(options.condition) : undefined) ?? edge.enter(bodyBytes);
+  const refusal = query.keepsExpiry ? keepRefusal(options.condition) : undefined;
   if (refusal !== undefined) return refusal;
-  readBody(edge, request, response, { what: "a value", bytesMax: edge.limits.valueBytesMax }, (value) => {
-    if (value === undefined) return edge.leave(bodyBytes);
+  const putOf = (value: Uint8Array): Op => {
     const expiresAtMs = query.ttlMs === undefined ? undefined : edge.wallMs() + query.ttlMs;
-    write(call, query, options, { kind: "put", contentType, value, expiresAtMs }, bodyBytes);
-  });
-  return undefined;
+    return { kind: "put", contentType, value, expiresAtMs };
+  };
+  return withBody(call, { what: "a value", bytesMax: edge.limits.valueBytesMax }, putOf, (op, bodyBytes) =>
+    write(call, query, options, op, bodyBytes),
+  );
 }
 
 /** The header `Prefer: return=minimal` (RFC 7240). Nodes of earlier releases ignore it, and refuse the parameter `return`. */
@@ -81,7 +81,7 @@ const PREFERS_MINIMAL = /(^|,)\s*return\s*=\s*"?minimal"?\s*($|[,;])/i;
 
 /** Begins the request, or returns why it is refused. */
 export function post(call: HttpCall): Problem | undefined {
-  const { edge, request, response, address, queryText } = call;
+  const { edge, request, address, queryText } = call;
   const { headers } = request;
   const bucket = edge.bucket(address.bucket);
   const kind = postKindOf(bucket);
@@ -94,21 +94,15 @@ export function post(call: HttpCall): Problem | undefined {
   query.isMinimal ||= PREFERS_MINIMAL.test(String(headers.prefer ?? ""));
   const options = headerOptionsOf(edge, address, query, headers);
   if (options instanceof Problem) return options;
-  const bytesMax = edge.limits.valueBytesMax;
-  const bodyBytes = expectedBytes(headers, bytesMax);
-  const refusal = edge.enter(bodyBytes);
-  if (refusal !== undefined) return refusal;
-  readBody(edge, request, response, { what: "an operation", bytesMax }, (body) => {
-    if (body === undefined) return edge.leave(bodyBytes);
-    const op = catchRefusal(() => opOf(kind, parsedJson(body), "", edge.limits));
-    if (!(op instanceof Problem)) return write(call, query, options, op, bodyBytes);
-    edge.leave(bodyBytes);
-    sendProblem(edge, response, op);
-  });
-  return undefined;
+  return withBody(
+    call,
+    { what: "an operation", bytesMax: edge.limits.valueBytesMax },
+    (body) => catchRefusal(() => opOf(kind, parsedJson(body), "", edge.limits)),
+    (op, bodyBytes) => write(call, query, options, op, bodyBytes),
+  );
 }
 
-/** Begins the request, or returns why it is refused. A body has no meaning here and is ignored. */
+/** Begins the request, or returns why it is refused. */
 export function remove(call: HttpCall): Problem | undefined {
   const { edge, request, address, queryText } = call;
   const bucket = edge.bucket(address.bucket);
@@ -121,14 +115,21 @@ export function remove(call: HttpCall): Problem | undefined {
   if (refusedStamp !== undefined) return refusedStamp;
   const deleteOption = deleteOptions(request.headers);
   if (deleteOption instanceof Problem) return deleteOption;
+  const run = (op: Op, bodyBytes: number) => write(call, query, { ...options, ...deleteOption }, op, bodyBytes);
+  if (hasBody(request.headers))
+    return withBody(call, UNWANTED_BODY, (body) => (saysNothing(body) ? DELETE : NO_BODY), run);
   const refusal = edge.enter(0);
-  if (refusal !== undefined) return refusal;
-  write(call, query, { ...options, ...deleteOption }, { kind: "delete" }, 0);
-  return undefined;
+  if (refusal === undefined) run(DELETE, 0);
+  return refusal;
 }
 
+const DELETE: Op = { kind: "delete" };
+const NO_BODY = badRequest(
+  "a delete removes the whole value, and takes no body; a POST removes elements of a set or fields of a map",
+);
+
 function write(
-  { edge, response, address }: HttpCall,
+  { edge, response, address, checkedAtStep }: HttpCall,
   query: KeyQuery,
   { context, sawNothing, takesLatest, attempt, condition, caller, idKey }: HeaderOptions,
   op: Op,
@@ -157,8 +158,9 @@ function write(
     isMinimal,
     level,
     deadlineMs,
+    checkedAtStep,
   };
-  const answer = (outcome: WriteOutcome): void => {
+  const answer = guarded(edge, response, (outcome: WriteOutcome) => {
     edge.leave(bodyBytes);
     edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
     const clock = clockHeader(edge, attempt, !outcome.ok);
@@ -167,7 +169,7 @@ function write(
     edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
     if (isPostKind(op.kind) && !isMinimal) answerChanged(edge, response, owner, op.kind, outcome);
     else answerStored(edge, response, owner, outcome, clock);
-  };
+  });
   if (!query.keepsExpiry) return edge.node.write(request, answer);
   keepExpiries(edge, { writes: [request], keeping: [request], deadlineMs }, answer, ([kept], leftMs) =>
     edge.node.write({ ...(kept as WriteRequest), deadlineMs: leftMs }, answer),

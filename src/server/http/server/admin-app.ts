@@ -7,13 +7,16 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import express, { type Express } from "express";
 import helmet from "helmet";
-import type { Log } from "../../../core/ports.js";
 import { permissionFor } from "../access-rules.js";
 import { splitTarget } from "../address.js";
 import { openApi } from "../openapi/openapi.js";
 import { badRequest, methodNotAllowed, NO_SUCH_PATH, Problem } from "../problem.js";
 import { ROUTES } from "../routes/admin.js";
-import { ANSWERED, patternOf, queryOf, type Route, type Services } from "../routes/route.js";
+import { ANSWERED, patternOf, queryOf, type Route, type RouteCall, type Services, subjectOf } from "../routes/route.js";
+import { afterNextPoll } from "./admission.js";
+import { hasBody, readBody, saysNothing, UNWANTED_BODY } from "./body.js";
+import { watchCaller } from "./caller-watch.js";
+import type { Edge } from "./edge.js";
 import { refuse, sendJson, sendText } from "./responses.js";
 
 /** The handler of all requests that are not about data. */
@@ -69,9 +72,9 @@ async function serve(
   const { edge } = services;
   const target = request.url as string;
   const query = route.refusal?.(edge) ?? queryOf(route, target, edge.limits);
-  const { path } = splitTarget(target);
-  const handled =
-    query instanceof Problem ? query : await route.handle({ ...services, request, response, path, query });
+  if (query instanceof Problem) return refuse(edge, request, response, query);
+  const call = { ...services, request, response, path: splitTarget(target).path, query };
+  const handled = await (route.destroys ? handleDestructive(route, call) : route.handle(call));
   if (handled === ANSWERED) return;
   const { contentType, failure } = route.answer;
   if (handled instanceof Problem) refuse(edge, request, response, handled);
@@ -79,16 +82,33 @@ async function serve(
   else sendJson(edge, response, failure?.when(handled) ? 503 : 200, handled);
 }
 
-function onUnserved({ edge, log }: Services, request: IncomingMessage, response: ServerResponse, error: unknown): void {
-  if (response.headersSent) response.destroy();
-  else refuse(edge, request, response, problemOfUnserved(request, error, log));
+/** Runs a route that destroys something, unless the request says more than the route understands, or may be late. */
+async function handleDestructive(route: Route, call: RouteCall<{ readonly deadline?: number }>): Promise<unknown> {
+  const { edge, request, response, query } = call;
+  const callerWatch = watchCaller(edge, request, query.deadline);
+  const stateWhenRead = edge.reports.clusterLog()?.state;
+  if (hasBody(request.headers)) {
+    const body = await new Promise<Uint8Array | undefined>((done) =>
+      readBody(edge, request, response, UNWANTED_BODY, done),
+    );
+    if (body === undefined) return ANSWERED;
+    if (!saysNothing(body)) return badRequest(`${subjectOf(route)} takes no body, and nothing was done`);
+  }
+  // The end of a connection is read after the request that came before it.
+  await new Promise<void>(afterNextPoll);
+  return callerWatch() ?? route.handle({ ...call, callerWatch, stateWhenRead });
 }
 
-function problemOfUnserved(request: IncomingMessage, error: unknown, log: Log): Problem {
+function onUnserved({ edge }: Services, request: IncomingMessage, response: ServerResponse, error: unknown): void {
+  const problem = problemOfUnserved(edge, request, error);
+  if (response.headersSent) response.destroy();
+  else refuse(edge, request, response, problem);
+}
+
+function problemOfUnserved(edge: Edge, { method, url }: IncomingMessage, error: unknown): Problem {
   if (error === undefined || error === null) return NO_SUCH_PATH;
   if (error instanceof URIError) return badRequest("the path is not percent-encoded UTF-8");
-  log.warn("internal error in an administrative request", { path: request.url, error: String(error) });
-  return new Problem("internal", "see the log of this node");
+  return edge.internalErrors.report("http", error, `${method} ${url}`);
 }
 
 /**

@@ -16,6 +16,7 @@ import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
 import { changesBucket, hasKeysInBody, isInsideBucket } from "../address.js";
 import { Problem } from "../problem.js";
 import { PUBLISH_PATH, type SlowHttp } from "../slow/slow-http.js";
+import type { StandstillWatch } from "./caller-watch.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { ReadBudget } from "./read-budget.js";
 
@@ -220,6 +221,7 @@ export class AdmissionControl {
     private readonly meter: Meter,
     readBudget: Paced,
     private readonly slowHttp: SlowHttp,
+    private readonly standstills: StandstillWatch,
   ) {
     this.admission = new Admission(limits, readBudget);
     this.refusals = new Refusals(limits);
@@ -285,6 +287,7 @@ export class AdmissionControl {
     const { utilization } = performance.eventLoopUtilization(total, this.lastUtilization);
     this.admission.beat(nowMs - this.lastBeatMs, utilization);
     this.refusals.beat(nowMs, this.served);
+    this.standstills.beat(nowMs);
     this.lastBeatMs = nowMs;
     this.lastUtilization = total;
     this.served = 0;
@@ -296,6 +299,6 @@ export class AdmissionControl {
  * may be of a client that has given up. The end of its connection is read right after it, and to serve it would only
  * delay others.
  */
-function afterNextPoll(work: () => void): void {
+export function afterNextPoll(work: () => void): void {
   setImmediate(() => setImmediate(work));
 }

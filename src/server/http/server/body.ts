@@ -3,12 +3,12 @@
  */
 
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
-import { NO_BYTES } from "../../../util/bytes.js";
+import { asBuffer, NO_BYTES } from "../../../util/bytes.js";
 import { Problem } from "../problem.js";
 import type { Edge } from "./edge.js";
 import { FramedRequest } from "./framed-call.js";
-import type { HttpRequest, HttpResponse } from "./http-call.js";
-import { refuse } from "./responses.js";
+import type { HttpCall, HttpRequest, HttpResponse } from "./http-call.js";
+import { fail, refuse, sendProblem } from "./responses.js";
 
 const PIECES_PER_BLOCK = 1024;
 
@@ -22,6 +22,48 @@ export interface BodyLimit {
 export function expectedBytes(headers: IncomingHttpHeaders, bytesMax: number): number {
   const declared = headers["content-length"];
   return declared === undefined ? bytesMax : Math.min(Number(declared), bytesMax);
+}
+
+/** The limit of a body that must say nothing: see `saysNothing`. */
+export const UNWANTED_BODY: BodyLimit = { what: "a body where none is taken,", bytesMax: 1024 };
+
+export function hasBody({ "content-length": length = "0", "transfer-encoding": coding }: IncomingHttpHeaders): boolean {
+  return Number(length) > 0 || coding !== undefined;
+}
+
+/** Whether a body is as good as none. Some libraries send one of these with every request. */
+export function saysNothing(body: Uint8Array): boolean {
+  return /^\s*(\{\s*\}|null)?\s*$/.test(asBuffer(body).toString("latin1"));
+}
+
+/**
+ * Counts a request as under way, reads and parses its body, and calls `run`, which must call `edge.leave(bodyBytes)` at
+ * its end. Returns a problem if the node has no room for the request.
+ */
+export function withBody<Parsed>(
+  { edge, request, response }: Pick<HttpCall, "edge" | "request" | "response">,
+  limit: BodyLimit,
+  parse: (body: Uint8Array) => Parsed | Problem,
+  run: (parsed: Parsed, bodyBytes: number) => void,
+): Problem | undefined {
+  const bodyBytes = expectedBytes(request.headers, limit.bytesMax);
+  const refusal = edge.enter(bodyBytes);
+  if (refusal !== undefined) return refusal;
+  readBody(edge, request, response, limit, (body) => {
+    let isRunning = false;
+    try {
+      const parsed = body && parse(body);
+      if (parsed instanceof Problem) sendProblem(edge, response, parsed);
+      else if (parsed !== undefined) {
+        isRunning = true;
+        run(parsed, bodyBytes);
+      }
+    } catch (thrown) {
+      fail(edge, response, thrown);
+    }
+    if (!isRunning) edge.leave(bodyBytes);
+  });
+  return undefined;
 }
 
 /**

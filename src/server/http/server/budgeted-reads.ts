@@ -2,7 +2,8 @@
  * The reads of a node within its budget (read-budget.ts), for requests over HTTP and in frames.
  *
  * A read waits for room for up to half of its time, and then fails as `overloaded`. A page that runs out of room after
- * its first items ends early instead.
+ * its first items ends early instead. A read that has waited names the step at which it came, so that it is not made in a
+ * later generation of its bucket than the one that its route has checked.
  */
 
 import type { ReadTogetherOutcome } from "../../../core/agreement/transactions/transaction-api.js";
@@ -27,7 +28,7 @@ const WAITING_SHARE = 0.5;
 /** A request for many keys may fetch this much however low `batchAnswerBytesMax` is, since a state may dwarf its value. */
 const FETCHED_BYTES_MIN = 32 * 1024 * 1024;
 
-type Timed = Pick<ReadRequest, "deadlineMs" | "allowance"> & Partial<Pick<ReadRequest, "level">>;
+type Timed = Pick<ReadRequest, "deadlineMs" | "allowance" | "checkedAtStep"> & Partial<Pick<ReadRequest, "level">>;
 
 export class BudgetedReads {
   constructor(
@@ -43,7 +44,7 @@ export class BudgetedReads {
 
   readonly readTogether: NodeApi["readTogether"] = (request, done) =>
     this.fetch(
-      planOf<typeof request, ReadTogetherOutcome>(request, this.node.readTogether.bind(this.node), sizeOfViews),
+      this.planOf<typeof request, ReadTogetherOutcome>(request, this.node.readTogether.bind(this.node), sizeOfViews),
       done,
     );
 
@@ -51,26 +52,26 @@ export class BudgetedReads {
   readonly transact: NodeApi["transact"] = (request, done) => {
     if (request.writes.length > 0) return this.node.transact(request, done);
     this.fetch(
-      planOf(request, this.node.transact.bind(this.node), ({ ok }) => (ok ? 0 : undefined)),
+      this.planOf(request, this.node.transact.bind(this.node), ({ ok }) => (ok ? 0 : undefined)),
       done,
     );
   };
 
   readonly range: NodeApi["range"] = (request, done) =>
     this.fetch(
-      planOf(request, this.node.range.bind(this.node), (page) => (page.ok ? bytesOf(page.cells) : undefined)),
+      this.planOf(request, this.node.range.bind(this.node), (page) => (page.ok ? bytesOf(page.cells) : undefined)),
       done,
     );
 
   readonly find: NodeApi["find"] = (request, done) =>
     this.fetchMany(
-      planOf(request, this.node.find.bind(this.node), (page) => (page.ok ? bytesOf(page.items) : undefined)),
+      this.planOf(request, this.node.find.bind(this.node), (page) => (page.ok ? bytesOf(page.items) : undefined)),
       done,
     );
 
   readonly list: NodeApi["list"] = (request, done) =>
     this.fetchMany(
-      planOf(request, this.node.list.bind(this.node), ({ ok }) => (ok ? 0 : undefined)),
+      this.planOf(request, this.node.list.bind(this.node), ({ ok }) => (ok ? 0 : undefined)),
       done,
     );
 
@@ -95,15 +96,19 @@ export class BudgetedReads {
   readonly batch: NodeApi["batch"] = (request, done) => {
     const { reads } = request;
     if (reads[0] === undefined) return this.node.batch(request, done);
+    const { step } = this.node;
     let written: BatchOutcome["writes"] | undefined;
     const plan: FetchPlan<readonly ReadOutcome[]> = {
       waitMs: reads[0].deadlineMs * WAITING_SHARE,
       run: (allowance, waitedMs, onRead) => {
         const writes = written === undefined ? request.writes : [];
-        this.node.batch({ reads: reads.map((read) => readWithin(read, allowance, waitedMs)), writes }, (outcome) => {
-          written ??= outcome.writes;
-          onRead(outcome.reads);
-        });
+        this.node.batch(
+          { reads: reads.map((read) => readWithin(read, allowance, waitedMs, step)), writes },
+          (outcome) => {
+            written ??= outcome.writes;
+            onRead(outcome.reads);
+          },
+        );
       },
       sizeOf: (outcomes) =>
         outcomes.some((each) => !each.ok && each.failure.detail === NO_ROOM.detail)
@@ -129,6 +134,20 @@ export class BudgetedReads {
       refused: () => undefined,
     };
     this.fetch(plan, done);
+  }
+
+  private planOf<Request extends Timed, Outcome>(
+    asked: Request,
+    ask: (request: Request, done: (outcome: Outcome) => void) => void,
+    sizeOf: (outcome: NoInfer<Outcome> | Failed) => number | undefined,
+  ): FetchPlan<Outcome | Failed> {
+    const request = withFields(asked, { checkedAtStep: asked.checkedAtStep ?? this.node.step });
+    return {
+      waitMs: request.deadlineMs * WAITING_SHARE,
+      run: (allowance, waitedMs, done) => ask(within(request, allowance, waitedMs), done),
+      sizeOf,
+      refused: () => noRoom(request.level),
+    };
   }
 
   private get manyBytesMax(): number {
@@ -166,17 +185,21 @@ export function budgetedMergers(mergers: Mergers, budget: ReadBudget): Mergers {
 
 /** The read of one key. It is a class, because it lies on the hot path. */
 class KeyPlan implements FetchPlan<ReadOutcome> {
+  private readonly step: number;
+
   constructor(
     private readonly node: NodeApi,
     private readonly request: ReadRequest,
-  ) {}
+  ) {
+    this.step = node.step;
+  }
 
   get waitMs(): number {
     return this.request.deadlineMs * WAITING_SHARE;
   }
 
   run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
-    this.node.read(readWithin(this.request, allowance, waitedMs), done);
+    this.node.read(readWithin(this.request, allowance, waitedMs, this.step), done);
   }
 
   sizeOf(outcome: ReadOutcome): number | undefined {
@@ -188,28 +211,27 @@ class KeyPlan implements FetchPlan<ReadOutcome> {
   }
 }
 
-function planOf<Request extends Timed, Outcome>(
-  request: Request,
-  ask: (request: Request, done: (outcome: Outcome) => void) => void,
-  sizeOf: (outcome: NoInfer<Outcome> | Failed) => number | undefined,
-): FetchPlan<Outcome | Failed> {
-  return {
-    waitMs: request.deadlineMs * WAITING_SHARE,
-    run: (allowance, waitedMs, done) => ask(within(request, allowance, waitedMs), done),
-    sizeOf,
-    refused: () => noRoom(request.level),
-  };
-}
-
 function within<Request extends Timed>(request: Request, allowance: Allowance, waitedMs: number): Request {
   return withFields(request, { allowance, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) });
 }
 
-/** Does what `within` does, with each field by its name, which is faster. */
-function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number): ReadRequest {
+/** Does what `within` does and names the step, with each field by its name, which is faster. */
+function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number, step: number): ReadRequest {
   const { bucket, key, sort, level, hedge, readRepair, isInParts, lateNode } = request;
   const deadlineMs = timeLeftMs(request.deadlineMs, waitedMs);
-  return { bucket, key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode, allowance };
+  return {
+    bucket,
+    key,
+    sort,
+    level,
+    deadlineMs,
+    hedge,
+    readRepair,
+    isInParts,
+    lateNode,
+    allowance,
+    checkedAtStep: step,
+  };
 }
 
 export function noRoom(level: ReadRequest["level"] = "QUORUM"): Failed {

@@ -23,8 +23,10 @@ import { SlowLog } from "../slow/slow-log.js";
 import type { Access } from "./access.js";
 import { BucketMetrics, type Timed } from "./bucket-metrics.js";
 import { BudgetedReads, budgetedMergers } from "./budgeted-reads.js";
+import { StandstillWatch } from "./caller-watch.js";
 import { FailureLog } from "./failure-log.js";
 import type { HttpResponse } from "./http-call.js";
+import { InternalErrors } from "./internal-errors.js";
 import { ReadBudget } from "./read-budget.js";
 import type { RequestSampler } from "./request-sampler.js";
 import { AnswerBatch, BackPressure } from "./responses.js";
@@ -104,6 +106,8 @@ export class Edge {
   readonly answerBatch: AnswerBatch;
   readonly siblingWarnings: SiblingWarnings;
   readonly failures: FailureLog;
+  readonly standstills: StandstillWatch;
+  readonly internalErrors: InternalErrors;
   readonly slowLog: SlowLog = new SlowLog(this);
   readonly slowHttp: SlowHttp = new SlowHttp(this);
   private readonly bucketMetrics: BucketMetrics;
@@ -126,6 +130,8 @@ export class Edge {
     this.mergers = budgetedMergers(mergers, this.readBudget);
     this.answerBatch = new AnswerBatch(this.backPressure);
     this.failures = new FailureLog(log);
+    this.standstills = new StandstillWatch(limits);
+    this.internalErrors = new InternalErrors(meter, log);
     this.bucketMetrics = new BucketMetrics(config.buckets, meter);
     this.siblingWarnings = new SiblingWarnings(config.buckets, limits, meter, log);
   }

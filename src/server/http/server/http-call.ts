@@ -19,4 +19,6 @@ export interface HttpCall {
   readonly address: Address;
   /** The part of the path behind its `?`. */
   readonly queryText: string;
+  /** The step of the topology when the head of the request was checked: see `Checked`. */
+  readonly checkedAtStep: number;
 }

@@ -79,6 +79,34 @@ export function sendProblem(edge: Edge, response: HttpResponse, problem: Problem
   send(edge, response, status, headers, body);
 }
 
+/** Fails a request whose handler has thrown an exception. */
+export function fail(edge: Edge, response: HttpResponse, thrown: unknown): void {
+  const problem = edge.internalErrors.report("http", thrown);
+  if (response instanceof FramedAnswer || !response.headersSent) {
+    // A part of the request may be unread.
+    if (!(response instanceof FramedAnswer)) response.shouldKeepAlive = false;
+    sendProblem(edge, response, problem);
+  } else if (!response.writableEnded) response.destroy();
+}
+
+/**
+ * Wraps a callback that goes on with a request after a wait, so that an exception in it fails only that request. The
+ * callback should first give back what the request has taken from the edge.
+ */
+export function guarded<Outcome>(
+  edge: Edge,
+  response: HttpResponse,
+  callback: (outcome: Outcome) => void,
+): (outcome: Outcome) => void {
+  return (outcome) => {
+    try {
+      callback(outcome);
+    } catch (thrown) {
+      fail(edge, response, thrown);
+    }
+  };
+}
+
 function answerOf(problem: Problem): ErrorAnswer {
   const body = problem.toJson();
   return { status: problem.status, headers: [...textHeaders(PROBLEM_TYPE, body), ...problem.headers], body };

@@ -48,7 +48,7 @@ import { type FramedAnswer, FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import { LostHeaders } from "./lost-headers.js";
 import { toThousandths } from "./request-sampler.js";
-import { refuse } from "./responses.js";
+import { fail, refuse } from "./responses.js";
 import { useTls } from "./tls-connections.js";
 
 export interface HttpServerOptions {
@@ -99,7 +99,7 @@ const CHECK_INTERVAL_MS = 2_000;
 export function createHttpServer(options: HttpServerOptions): HttpServer {
   const { config, limits, meter, log, nodeConfig: node } = options;
   const edge = edgeOf(options);
-  const admissionControl = new AdmissionControl(limits, meter, edge.readBudget, edge.slowHttp);
+  const admissionControl = new AdmissionControl(limits, meter, edge.readBudget, edge.slowHttp, edge.standstills);
   const guard = new BrowserGuard(node, config.security, config.cluster);
   const lostHeaders = new LostHeaders(log);
   const pipelining = new Pipelining(edge);
@@ -192,7 +192,11 @@ function dispatch(
   response: HttpResponse,
   serveRest: (request: IncomingMessage, response: ServerResponse) => void,
 ): void {
-  if (HANDLERS.some((handle) => handle(edge, request, response))) return;
+  try {
+    if (HANDLERS.some((handle) => handle(edge, request, response))) return;
+  } catch (thrown) {
+    return fail(edge, response, thrown);
+  }
   if (request instanceof FramedRequest) refuse(edge, request, response, NOT_IN_FRAMES);
   else serveRest(request as IncomingMessage, response as ServerResponse);
 }

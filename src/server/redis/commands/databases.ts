@@ -10,6 +10,7 @@ import type { Level } from "../../../core/config/limits.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { ownersCount } from "../../http/query.js";
+import { STOOD_STILL } from "../../http/server/caller-watch.js";
 import { Claim } from "../../http/server/read-budget.js";
 import { SYNTAX } from "../arguments.js";
 import { type Args, type Commands, REPLACES, type Step } from "../command.js";
@@ -117,6 +118,9 @@ async function flush(session: Session, databases: readonly number[], args: reado
   if (args.length > 1 || !/^A?SYNC$/i.test(args[0] ?? "SYNC")) throw SYNTAX;
   const buckets = bucketsOf(session, databases, "");
   for (const bucket of buckets) session.allow("write", bucket);
+  if (session.node.edge.standstills.mayHaveDelayed(performance.now())) {
+    throw new Refusal(`TRYAGAIN ${STOOD_STILL}; nothing was deleted`);
+  }
   let hasBegun = false;
   try {
     for (const bucket of buckets) {

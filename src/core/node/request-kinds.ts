@@ -1,0 +1,187 @@
+/**
+ * The kinds of clients' requests. A kind says where its requests name their buckets and their deadlines, and what its
+ * outcome looks like. `Node` names the kind of each request, because fields do not tell it: requests may carry more.
+ */
+
+import type {
+  ReadTogetherOutcome,
+  ReadTogetherRequest,
+  TransactOutcome,
+  TransactRequest,
+} from "../agreement/transactions/transaction-api.js";
+import type { Level } from "../config/limits.js";
+import type { BatchOutcome, BatchRequest } from "../coordinator/batch.js";
+import type { ClearRequest } from "../coordinator/clear.js";
+import {
+  type Checked,
+  type Failed,
+  failureBeforeSending,
+  type ReadOutcome,
+  type ReadRequest,
+  type WriteOutcome,
+  type WriteRequest,
+} from "../coordinator/coordinator.js";
+import type { ListOutcome, ListRequest } from "../coordinator/list.js";
+import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
+import type { FindOutcome, FindRequest } from "../indexes/find.js";
+import { type Drops, isDropped } from "../ring/generations.js";
+import type { Topology } from "../ring/topology.js";
+import type { Buckets } from "./buckets.js";
+import { type Timing, WITH_DEADLINE } from "./early-requests.js";
+import type { ReplicaCopy, ReplicasRequest } from "./replicas.js";
+import { justDroppedText, withStoredName } from "./stored-names.js";
+
+export type Begin<Asked, Outcome> = (request: Asked, answer: (outcome: Outcome) => void) => void;
+type Generations = Pick<Buckets, "outdatedCheck">;
+
+export interface RequestKind<Asked, Outcome> extends Timing<Asked> {
+  withStoredNames(drops: Drops, request: Asked): Asked;
+  /** Begins a request, but refuses what was checked against an earlier generation of its bucket. */
+  beginIfCurrent(
+    buckets: Generations,
+    request: Asked,
+    begin: Begin<Asked, Outcome>,
+    answer: (outcome: Outcome) => void,
+  ): void;
+  /**
+   * Turns a success in a bucket that was dropped meanwhile into a failure. This node may have heard of the drop late, so
+   * the client may have meant the next generation.
+   */
+  unlessDropped(topology: Topology, request: Asked, outcome: Outcome): Outcome;
+}
+
+interface InOneBucket extends Checked {
+  readonly bucket: string;
+  readonly level: Level;
+  readonly deadlineMs: number;
+}
+
+function unavailable(level: Level, detail: string): Failed {
+  return { ok: false, failure: failureBeforeSending("unavailable", level, detail) };
+}
+
+function refusalIfOutdated(buckets: Generations, { bucket, checkedAtStep, level }: InOneBucket): Failed | undefined {
+  const detail = buckets.outdatedCheck(bucket, checkedAtStep);
+  return detail === undefined ? undefined : unavailable(level, detail);
+}
+
+function unlessDropped<Outcome extends { readonly ok: boolean }>(
+  topology: Topology,
+  { bucket, level }: InOneBucket,
+  outcome: Outcome,
+): Outcome | Failed {
+  return outcome.ok && isDropped(topology, bucket) ? unavailable(level, justDroppedText(bucket)) : outcome;
+}
+
+/** The kind of the requests that name one bucket, and whose outcome may be a failure. */
+function inOneBucket<Asked extends InOneBucket, Outcome extends { readonly ok: boolean }>(): RequestKind<
+  Asked,
+  Outcome | Failed
+> {
+  return {
+    ...WITH_DEADLINE,
+    withStoredNames: withStoredName,
+    beginIfCurrent(buckets, request, begin, answer) {
+      const refusal = refusalIfOutdated(buckets, request);
+      if (refusal === undefined) begin(request, answer);
+      else answer(refusal);
+    },
+    unlessDropped,
+  };
+}
+
+export const READ = inOneBucket<ReadRequest, ReadOutcome>();
+export const WRITE = inOneBucket<WriteRequest, WriteOutcome>();
+export const LIST = inOneBucket<ListRequest, ListOutcome>();
+export const RANGE = inOneBucket<RangeRequest, RangeOutcome>();
+export const FIND = inOneBucket<FindRequest, FindOutcome>();
+export const CLEAR = inOneBucket<ClearRequest, WriteOutcome>();
+
+/** Each item of a batch is a request of its own. */
+export const BATCH: RequestKind<BatchRequest, BatchOutcome> = {
+  deadlineOf({ reads, writes }) {
+    const deadlines = [...reads, ...writes].map(({ deadlineMs }) => deadlineMs);
+    // An empty batch has no deadline, and nothing to wait for.
+    return deadlines.length === 0 ? 0 : Math.min(...deadlines);
+  },
+  shortened: ({ reads, writes }, byMs) => ({
+    reads: reads.map((read) => WITH_DEADLINE.shortened(read, byMs)),
+    writes: writes.map((write) => WITH_DEADLINE.shortened(write, byMs)),
+  }),
+  withStoredNames: (drops, { reads, writes }) => ({
+    reads: withStoredNames(drops, reads),
+    writes: withStoredNames(drops, writes),
+  }),
+  beginIfCurrent(buckets, request, begin, answer) {
+    const refusalOf = (item: InOneBucket) => refusalIfOutdated(buckets, item);
+    if (!request.reads.some(refusalOf) && !request.writes.some(refusalOf)) return begin(request, answer);
+    const [ofReads, ofWrites] = [request.reads.map(refusalOf), request.writes.map(refusalOf)];
+    const reads = request.reads.filter((_, index) => ofReads[index] === undefined);
+    const writes = request.writes.filter((_, index) => ofWrites[index] === undefined);
+    begin({ reads, writes }, (rest) =>
+      answer({ reads: filledIn(ofReads, rest.reads), writes: filledIn(ofWrites, rest.writes) }),
+    );
+  },
+  unlessDropped: (topology, request, { reads, writes }) => ({
+    reads: reads.map((outcome, index) => unlessDropped(topology, request.reads[index] as InOneBucket, outcome)),
+    writes: writes.map((outcome, index) => unlessDropped(topology, request.writes[index] as InOneBucket, outcome)),
+  }),
+};
+
+/** The outcomes of all items: the refusals, and between them the outcomes of the other items. */
+function filledIn<Outcome>(
+  refusals: readonly (Failed | undefined)[],
+  others: readonly Outcome[],
+): (Outcome | Failed)[] {
+  let next = 0;
+  return refusals.map((refusal) => refusal ?? (others[next++] as Outcome));
+}
+
+/** Returns the list itself if none of its buckets was ever dropped. */
+function withStoredNames<Item extends { readonly bucket: string }>(
+  drops: Drops,
+  items: readonly Item[],
+): readonly Item[] {
+  if (!items.some(({ bucket }) => drops.generations.has(bucket))) return items;
+  return items.map((item) => withStoredName(drops, item));
+}
+
+/** What transactions and reads of several keys at one moment have in common: they are made or refused as a whole. */
+function asOneRequest<Asked extends Checked, Outcome>(
+  keysOf: (request: Asked) => readonly { readonly bucket: string }[],
+): Pick<RequestKind<Asked, Outcome | Failed>, "beginIfCurrent" | "unlessDropped"> {
+  return {
+    beginIfCurrent(buckets, request, begin, answer) {
+      const details = keysOf(request).map(({ bucket }) => buckets.outdatedCheck(bucket, request.checkedAtStep));
+      const detail = details.find(Boolean);
+      if (detail === undefined) begin(request, answer);
+      else answer(unavailable("QUORUM", detail));
+    },
+    // The outcome holds for the other buckets too, and a transaction gets no lock in a bucket after its drop.
+    unlessDropped: (_topology, _request, outcome) => outcome,
+  };
+}
+
+export const TRANSACTION: RequestKind<TransactRequest, TransactOutcome> = {
+  ...WITH_DEADLINE,
+  ...asOneRequest<TransactRequest, TransactOutcome>(({ writes, checks }) => [...writes, ...checks]),
+  withStoredNames: (drops, request) => ({
+    ...request,
+    writes: withStoredNames(drops, request.writes),
+    checks: withStoredNames(drops, request.checks),
+  }),
+};
+
+export const READ_TOGETHER: RequestKind<ReadTogetherRequest, ReadTogetherOutcome> = {
+  ...WITH_DEADLINE,
+  ...asOneRequest<ReadTogetherRequest, ReadTogetherOutcome>(({ keys }) => keys),
+  withStoredNames: (drops, request) => ({ ...request, keys: withStoredNames(drops, request.keys) }),
+};
+
+/** The report of what each replica holds. It has no failure, and says for each replica what has gone wrong. */
+export const REPLICAS: RequestKind<ReplicasRequest, readonly ReplicaCopy[]> = {
+  ...WITH_DEADLINE,
+  withStoredNames: withStoredName,
+  beginIfCurrent: (_buckets, request, begin, answer) => begin(request, answer),
+  unlessDropped: (_topology, _request, copies) => copies,
+};
