@@ -162,7 +162,7 @@ test("murmur index creates an index on data, counts the values without an entry,
 
 test("the wait for an index goes on when a node answers that has not learned of it yet", async () => {
   const answers = [[{ name: "byN", state: "building" }], [], [{ name: "byN", state: "built" }]];
-  const askInTurn = (async () => ({ indexes: answers.shift(), missing: [] })) as AskClusterLog;
+  const askInTurn = (async () => ({ indexes: answers.shift(), missing: [] })) as unknown as AskClusterLog;
   assert.equal((await untilBuilt(askInTurn, "orders", "byN")).index.state, "built");
 });
 

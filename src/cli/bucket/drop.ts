@@ -4,6 +4,7 @@
 import type { DroppedBucket } from "../../server/http/reports/layout-reports.js";
 import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { checkBucket } from "../arguments.js";
+import { dropQueryFor } from "../cluster-log/generations.js";
 import { openClusterLog } from "../cluster-log/requests.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
@@ -16,11 +17,12 @@ export async function dropBucket(
 ): Promise<ExitCode> {
   checkBucket(name);
   const ask = await openClusterLog(options);
+  const dropQuery = await dropQueryFor(ask, name, ({ generation }) => generation);
   if (!options.yes) {
     const { cluster } = await ask<ClusterStatus>("GET", "/v1/cluster");
     await confirm(`Drop the bucket ${name} of the cluster ${shown(cluster)} with all its keys, for good?`);
   }
-  const report = await ask<DroppedBucket>("DELETE", `/v1/buckets/${name}`);
+  const report = await ask<DroppedBucket>("DELETE", `/v1/buckets/${name}`, dropQuery());
   if (options.json) printJson(report);
   else if (!report.dropped) say(`bucket ${name} was dropped already`);
   else if (!report.declared) say(`bucket ${name} is dropped`);

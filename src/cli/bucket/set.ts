@@ -4,6 +4,7 @@
 import { CHANGEABLE, type Changeable } from "../../core/config/bucket-overrides.js";
 import type { ChangedBucket } from "../../server/http/reports/bucket-reports.js";
 import type { SwitchedFeed } from "../../server/http/reports/layout-reports.js";
+import { dropQueryFor } from "../cluster-log/generations.js";
 import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions, ClusterRequest } from "../connection/cluster.js";
@@ -39,11 +40,15 @@ export async function setBucket(given: string, options: SetOptions): Promise<Exi
   }
   const name = await bucketNamed(given, options);
   const ask = await openClusterLog(options, QUEUED_TIMEOUT_MS);
+  const dropQuery = isOn === false ? await dropQueryFor(ask, name, ({ feed }) => feed) : undefined;
   const set = hasSettings ? await changeSettings(ask, name, query, isOn) : undefined;
   const isNamed = (setting: Changeable) =>
     options[setting] !== undefined || reset === "all" || reset?.split(",").includes(setting);
   if (set !== undefined && !options.json) saySettings(set, CHANGEABLE.filter(isNamed));
-  const feed = isOn === undefined ? undefined : await ask<SwitchedFeed>(isOn ? "PUT" : "DELETE", `/v1/feeds/${name}`);
+  const feed =
+    isOn === undefined
+      ? undefined
+      : await ask<SwitchedFeed>(isOn ? "PUT" : "DELETE", `/v1/feeds/${name}`, dropQuery?.());
   if (options.json) printJson({ ...set, ...feed, changed: Boolean(set?.changed || feed?.changed) });
   else if (feed !== undefined) say(`the feed of ${name} is ${isOn ? "on" : "off"} ${feed.changed ? "now" : "already"}`);
   return EXIT.ok;

@@ -15,22 +15,26 @@ const ANSWER_TIMEOUT_MS = 20_000;
 /** A change of a bucket may wait behind many others, as when a script creates all its buckets at once. */
 export const QUEUED_TIMEOUT_MS = 60_000;
 
-export type AskClusterLog = <Report>(
-  method: ClusterRequest["method"],
-  path: string,
-  query?: ClusterRequest["query"],
-) => Promise<Report>;
+export interface AskClusterLog {
+  <Report>(method: ClusterRequest["method"], path: string, query?: ClusterRequest["query"]): Promise<Report>;
+  /** How long a request waits for its answer at least. */
+  readonly timeoutMs: number;
+}
+
+/** The node that has answered does not have the route. */
+export class EarlierRelease extends CommandFailure {}
 
 export async function openClusterLog(options: ClusterOptions, timeoutMs = ANSWER_TIMEOUT_MS): Promise<AskClusterLog> {
   const cluster = await openCluster(options, timeoutMs);
-  return async <Report>(method: ClusterRequest["method"], path: string, query: ClusterRequest["query"] = {}) => {
+  const ask = async <Report>(method: ClusterRequest["method"], path: string, query: ClusterRequest["query"] = {}) => {
     const answer = await cluster.ask({ method, path, query });
     if (answer.status === 200) return jsonOf(answer) as Report;
     if (![404, 405].includes(answer.status) || /no-such-index|there is no bucket/.test(answer.body.toString()))
       throw problemFailure(answer);
-    throw new CommandFailure(
+    throw new EarlierRelease(
       EXIT.failure,
       `${answer.url} runs a version without this command: upgrade all nodes first`,
     );
   };
+  return Object.assign(ask, { timeoutMs });
 }

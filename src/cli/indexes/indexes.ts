@@ -7,6 +7,7 @@ import { INDEX_ELEMENTS_MAX, indexFault, indexNameFault, isOnArray } from "../..
 import type { ChangedIndex, IndexesReport, IndexReport } from "../../server/http/reports/index-reports.js";
 import { list } from "../../util/words.js";
 import { checkBucket } from "../arguments.js";
+import { dropQueryFor } from "../cluster-log/generations.js";
 import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
@@ -127,7 +128,12 @@ export async function dropIndex(bucket: string, name: string, options: ClusterOp
   checkBucket(bucket);
   checkIndexName(name);
   const ask = await openClusterLog(options);
-  const dropped = await ask<ChangedIndex>("DELETE", `/v1/indexes/${bucket}/${name}`);
+  const dropQuery = await dropQueryFor(
+    ask,
+    bucket,
+    ({ indexes }) => indexes.find((index) => index.name === name)?.generation,
+  );
+  const dropped = await ask<ChangedIndex>("DELETE", `/v1/indexes/${bucket}/${name}`, dropQuery());
   if (options.json) printJson(dropped);
   else say(`the index ${name} of ${bucket} is dropped; the nodes delete its entries in the background`);
   return EXIT.ok;

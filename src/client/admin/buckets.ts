@@ -4,6 +4,7 @@
 import { checkBucket, ttlOf } from "../arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
 import type { ClientParts } from "../shared.js";
+import { dropQuery } from "./generations.js";
 import { addIndex, checkIndex, untilBuilt } from "./indexes.js";
 import { AdminCall, checkFlag, checkNames, type Query } from "./requests.js";
 import type {
@@ -83,13 +84,14 @@ export async function alterBucket(parts: ClientParts, name: string, options: Alt
   checkBucket(name);
   const { feed, reset = [] } = options;
   const query = { ...changeableQuery(call, options), reset: String(reset) || undefined };
+  const ofFeed = feed === false ? await dropQuery(call, name, (generations) => generations.feed) : {};
   const answers: AdminResult[] = [];
   if (Object.values(query).some((value) => value !== undefined)) {
     const checks = feed === undefined ? {} : { checkFeed: feed ? "on" : "off" };
     answers.push(await call.askFirst<AdminResult>("PUT", `/v1/settings/${name}`, "changed", query, checks));
   }
   if (feed !== undefined)
-    answers.push(await call.ask<AdminResult>(feed ? "PUT" : "DELETE", `/v1/feeds/${name}`, "changed"));
+    answers.push(await call.ask<AdminResult>(feed ? "PUT" : "DELETE", `/v1/feeds/${name}`, "changed", ofFeed));
   if (answers.length === 0) throw badRequest(`alterBucket: give at least one of ${CHANGEABLE.join(", ")} and reset`);
   await call.learn();
   return { changed: answers.some(({ changed }) => changed) };
@@ -98,8 +100,9 @@ export async function alterBucket(parts: ClientParts, name: string, options: Alt
 export async function dropBucket(parts: ClientParts, name: string, options: AdminOptions): Promise<AdminResult> {
   const call = new AdminCall(parts, "dropBucket", options);
   checkBucket(name);
+  const query = await dropQuery(call, name, ({ generation }) => generation);
   try {
-    const { dropped } = await call.ask<{ dropped: boolean }>("DELETE", `/v1/buckets/${name}`, "dropped");
+    const { dropped } = await call.ask<{ dropped: boolean }>("DELETE", `/v1/buckets/${name}`, "dropped", query);
     await call.learn();
     return { changed: dropped };
   } catch (error) {

@@ -5,6 +5,7 @@ import { checkBucket } from "../arguments.js";
 import { badRequest, MurmurError, TimeoutError } from "../errors.js";
 import { checkIndexName } from "../indexes.js";
 import type { ClientParts } from "../shared.js";
+import { dropQuery } from "./generations.js";
 import { AdminCall, checkFlag } from "./requests.js";
 import type { AdminOptions, AdminResult, CreateIndexOptions, ListedIndex } from "./types.js";
 
@@ -89,8 +90,13 @@ export async function dropIndex(
   const call = new AdminCall(parts, "dropIndex", options);
   checkBucket(bucket);
   checkIndexName(call.name, name);
+  const query = await dropQuery(
+    call,
+    bucket,
+    ({ indexes }) => indexes.find((index) => index.name === name)?.generation,
+  );
   try {
-    await call.ask<AdminResult>("DELETE", `/v1/indexes/${bucket}/${name}`, "changed");
+    await call.ask<AdminResult>("DELETE", `/v1/indexes/${bucket}/${name}`, "changed", query);
     return { changed: true };
   } catch (error) {
     if (error instanceof MurmurError && error.code === "no-such-index") return { changed: false };

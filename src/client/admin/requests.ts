@@ -1,6 +1,6 @@
 /**
- * The requests of one call that manages buckets or indexes. A change is never repeated after an unknown outcome: a late
- * second drop would take the keys that were written since the first.
+ * The requests of one call that manages buckets or indexes. A change is never repeated after an unknown outcome: at a node
+ * of an earlier release, a second drop would take the keys that were written since the first.
  */
 import { nearestName } from "../../util/text.js";
 import { countdown, learnNow, parsedAnswer } from "../cluster-call.js";
@@ -70,7 +70,7 @@ export class AdminCall {
     });
     return promised((resolve, onFailed) => {
       const take: Call["take"] = (answer, from) => {
-        if (answer.status !== 200) return this.refusalOfOldNode(answer, from.url, hasFallback) ?? false;
+        if (answer.status !== 200) return this.refusalOfOldNode(answer, from.url, { isWrite, hasFallback }) ?? false;
         const json = parsedAnswer(answer.body);
         if (json === undefined || !(expected in json)) return false;
         resolve(json as Answer);
@@ -127,11 +127,14 @@ export class AdminCall {
   private refusalOfOldNode(
     { status, body }: HttpAnswer,
     node: string,
-    hasFallback: boolean,
+    { isWrite, hasFallback }: { readonly isWrite: boolean; readonly hasFallback: boolean },
   ): AttemptFailure | undefined {
     const { detail: said } = (parsedAnswer(body) ?? {}) as { detail?: unknown };
-    const lacksParameter = !hasFallback && UNKNOWN_PARAMETER.test(String(said));
-    if (status !== 405 && !String(said).startsWith("no such path") && !lacksParameter) return undefined;
+    const lacksParameter = UNKNOWN_PARAMETER.test(String(said));
+    const lacksRoute = status === 405 || String(said).startsWith("no such path");
+    // The caller has a fallback for a missing parameter of a change, or for a missing route that only reads.
+    if (hasFallback && (lacksParameter || !isWrite)) return undefined;
+    if (!lacksRoute && !lacksParameter) return undefined;
     const detail = `${node} runs a release that cannot do this ${this.name}: upgrade all nodes`;
     return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
   }
