@@ -33,6 +33,8 @@ export class StandstillWatch {
 
 export const STOOD_STILL = "this node has stood still, so the caller may have given up this request long ago";
 
+const AFTER_STANDSTILL = mayBeLate(STOOD_STILL).withHeaders(["Retry-After", String(CATCH_UP_MS / 1000)]);
+
 /** Returns why a request must not destroy anything any more, or undefined while its caller seems to wait. */
 export type CallerWatch = () => Problem | undefined;
 
@@ -42,7 +44,7 @@ export function watchCaller(edge: Edge, { socket }: HttpRequest, deadlineMs?: nu
   return () => {
     // A caller that has only ended its side may still read, but looks the same as one that has left.
     if (socket.destroyed || socket.readableEnded) return mayBeLate("the caller has ended its connection");
-    if (deadlineMs === undefined) return edge.standstills.mayHaveDelayed(readMs) ? mayBeLate(STOOD_STILL) : undefined;
+    if (deadlineMs === undefined) return edge.standstills.mayHaveDelayed(readMs) ? AFTER_STANDSTILL : undefined;
     const lateMs = Math.round(edge.wallMs() - deadlineMs);
     return lateMs > 0
       ? mayBeLate(`the deadline has passed ${lateMs} ms ago by the clock of ${edge.node.self}`)
