@@ -179,7 +179,8 @@ for (const release of RELEASES) {
         ({ code }) => code === 0,
       );
       assert.equal(stdout.match(/the log begins/g)?.length, 1, stdout);
-      assert.equal((await run("bucket create tags --type set")).code, 0);
+      // A bucket of another type than the default needs a later format than 2.
+      assert.equal((await run(`bucket create tags ${release.hasLog ? "--type set" : "--ttl 1h"}`)).code, 0);
       context.diagnostic(programs.map(({ rounds, failures }) => `${rounds} rounds, ${failures} repeated`).join("; "));
       if (release.hasLog) return assert.deepEqual(await transactAt(nodes[0] as TestNode), [true, 1, 1]);
       // From its first change on, the cluster cannot go back to a release without the log.

@@ -96,7 +96,7 @@ test("one node grows to three whose files lack each other, and old files undo no
   }
   await run(3, "add visits ada 42");
   for (const n of [1, 2, 3]) await stop(n);
-  assert.equal(headerOf(dirOf(1)).format, 2);
+  assert.equal(headerOf(dirOf(1)).format, 7);
   rmSync(dirOf(1), { recursive: true });
   await Promise.all(files.map((file, at) => start(at + 1, file, "defaults: { replication: 1 }\n")));
   await succeeds(async () => assert.match(await run(1, "get visits ada --consistency ALL"), /42/));
