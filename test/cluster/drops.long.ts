@@ -119,7 +119,7 @@ test("a drop that has waited at a paused node takes no later write, whether its 
 test("the keys of a bucket that was dropped once stay readable when its line and its overrides are gone", async () => {
   for (const bucket of ["sessions", "carts"]) {
     await first.dropBucket(bucket);
-    await first.bucket(bucket).put("k", 1);
+    await first.bucket(bucket).put("k", 1, { consistency: "ALL" });
   }
   await first.alterBucket("carts", { hedge: "never" });
   cluster.writeFile(cluster.file, { lines: linesWith("") });
@@ -127,6 +127,9 @@ test("the keys of a bucket that was dropped once stay readable when its line and
   await cluster.startAll();
   await first.alterBucket("carts", { reset: "all" });
   for (const db of clients) for (const bucket of ["sessions", "carts"]) assert.ok(await db.bucket(bucket).exists("k"));
+  const created = async () =>
+    (await second.listBuckets()).flatMap(({ name, origin }) => (origin === "created" ? name : []));
+  await eventually(created, (names) => names.includes("sessions") && names.includes("carts"));
   await first.dropBucket("sessions");
   await assert.rejects(first.bucket("sessions").get("k"), { code: "bucket-dropped" });
 });

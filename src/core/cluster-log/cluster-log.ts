@@ -61,6 +61,8 @@ export interface ClusterLogParts {
   nowUs(): number;
   /** The buckets of this node's cluster file, with their placements. */
   fileBuckets(): ClusterState["buckets"];
+  /** The creation of a bucket whose keys would otherwise count as dropped; undefined if there is none. */
+  keepingCommand?(): Command | undefined;
   /** What this node tells operators about its store; see `ProgressReport.facts`. */
   facts(): string;
   onState(record: StateRecord): void;
@@ -490,7 +492,7 @@ export class ClusterLog {
 
   /**
    * Proposes one bucket of the cluster file that the state lacks. The state keeps the placement of each bucket, because
-   * after a change of replication no file would tell it any more.
+   * after a change of replication no file would tell it any more. After those come the buckets that have left the file.
    */
   private noteFileBucket(): void {
     const { state, leader } = this;
@@ -500,6 +502,8 @@ export class ClusterLog {
       const command = { kind: "bucket", name, settings, placementInFile: placement } as const;
       return this.tell(leader, { ...command, ...this.attribution(), after: state.revision });
     }
+    const keeping = this.parts.keepingCommand?.();
+    if (keeping !== undefined) this.tell(leader, { ...keeping, ...this.attribution(), after: state.revision });
   }
 
   /** The node to which leadership can be transferred: another voter that is up and has all entries. */

@@ -147,6 +147,13 @@ export class PeerSettings {
     return `the bucket ${bucket} has another type at ${nodes.join(", ")} than at ${this.self}: restart all nodes with the same cluster.yaml`;
   }
 
+  /** Whether the cluster file of a peer has a line for a bucket. */
+  isDeclaredAtPeer(bucket: string): boolean {
+    return [...this.settingsOf.values()].some(
+      ({ buckets, redeclared }) => buckets.has(bucket) || redeclared?.has(bucket),
+    );
+  }
+
   isAgreedAtPeer(bucket: string): boolean {
     return [...this.settingsOf.values()].some((theirs) => declaredIn(theirs, bucket).has("writes"));
   }

@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../../util/assert.js";
-import { kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
+import { type Command, kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
 import { type BucketConfig, type ClusterConfig, latticeNameOf } from "../config/cluster.js";
 import { type AnyLattice, CLEARABLE_CELLS, latticeNamed, ROW } from "../crdt/registry.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
@@ -12,6 +12,7 @@ import type { RedisPeers } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
 import { awaitsFence, isDropped, isForgotten, publicNameOf, storedNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
+import type { Topology } from "../ring/topology.js";
 import { isMade } from "./live-config.js";
 import { justDroppedText } from "./stored-names.js";
 
@@ -27,7 +28,7 @@ export interface Buckets {
   readonly requestRefusal: (bucket: string) => string | undefined;
   /** Why a request that was checked at this step of the topology no longer fits its bucket; undefined if it does. */
   readonly outdatedCheck: (bucket: string, checkedAtStep: number | undefined) => string | undefined;
-  /** Whether a public name was dropped, and neither a command nor a cluster file has brought it back. */
+  /** Whether a public name was dropped, and neither a command nor a cluster file has brought it back since. */
   readonly isVacant: (name: string) => boolean;
   /** Whether any bucket has `writes: agreed`. */
   readonly hasAgreedBuckets: () => boolean;
@@ -42,6 +43,8 @@ interface BucketsParts {
   readonly ring: Ring;
   /** What the cluster log has of the bucket with this public name. */
   readonly logged: (name: string) => LoggedBucket | undefined;
+  /** Whether this node has or had rows under a stored name. */
+  readonly hasRows: (bucket: string) => boolean;
   readonly peerSettings: PeerSettings | undefined;
   readonly redisPeers: Pick<RedisPeers, "refusal">;
   readonly isAlive: (node: NodeId) => boolean;
@@ -52,7 +55,7 @@ type SettingsOf = (bucket: string) => BucketConfig;
 /** The settings of so many dropped generations are kept, for the requests that were running at their drop. */
 const FORMER_MAX = 1000;
 
-export function bucketsOf({ config, ring, logged, peerSettings, redisPeers, isAlive }: BucketsParts): Buckets {
+export function bucketsOf({ config, ring, logged, hasRows, peerSettings, redisPeers, isAlive }: BucketsParts): Buckets {
   const settingsOf = settingsByStoredName(config, ring);
   const latticeOf = latticesOf(config, settingsOf);
   const filesRefusal = (bucket: string) => {
@@ -62,10 +65,13 @@ export function bucketsOf({ config, ring, logged, peerSettings, redisPeers, isAl
   };
   const presentRefusal = (bucket: string) =>
     filesRefusal(bucket) ?? (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined);
-  // The log keeps each bucket that a file has declared since its drop. Such a bucket may have keys, so it goes on with
-  // the default settings when its line leaves the file, like one that was never dropped.
-  const isVacant = (name: string) =>
-    ring.topology.drops?.generations.has(name) === true && !config.buckets.has(name) && logged(name) === undefined;
+  // A bucket that was declared after its drop may have keys when its line leaves the files. Those stay readable: a node
+  // that has some makes the cluster log keep the bucket (`keepingCommand`), and until then a peer still has the line.
+  const isVacant = (name: string) => {
+    const { drops } = ring.topology;
+    if (drops?.generations.has(name) !== true || config.buckets.has(name)) return false;
+    return !hasRows(storedNameOf(drops, name)) && !(logged(name) !== undefined && peerSettings?.isDeclaredAtPeer(name));
+  };
   return {
     latticeOf,
     hasCells: (bucket) => (isDropped(ring.topology, bucket) ? undefined : settingsOf(bucket).type === ROW),
@@ -90,6 +96,21 @@ export function bucketsOf({ config, ring, logged, peerSettings, redisPeers, isAl
     hasClientStamps: (bucket) => settingsOf(bucket).clientStamps,
     coalesceMsOf: (bucket) => settingsOf(bucket).coalesceMs,
   };
+}
+
+/** The command that creates a bucket which has rows here since its drop, and which nothing declares any more. */
+export function keepingCommand(
+  config: ClusterConfig,
+  { drops }: Topology,
+  stored: Iterable<string>,
+): Command | undefined {
+  if (drops === undefined) return undefined;
+  for (const bucket of stored) {
+    const name = publicNameOf(bucket);
+    if (name === bucket || config.buckets.has(name) || bucket !== storedNameOf(drops, name)) continue;
+    return { kind: "bucket", name, settings: { ...config.defaults, inherits: ["read", "write", "hedge"] } };
+  }
+  return undefined;
 }
 
 function outdatedChecks(config: ClusterConfig, ring: Ring): Buckets["outdatedCheck"] {

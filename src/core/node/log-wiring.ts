@@ -11,6 +11,7 @@ import type { NodeId } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
 import type { Progress } from "../ring/topology.js";
 import type { Turn } from "../turn.js";
+import { keepingCommand } from "./buckets.js";
 import type { LiveConfig } from "./live-config.js";
 import type { NodeOptions, NodeParts } from "./wiring.js";
 
@@ -67,6 +68,7 @@ export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNod
     memberAbilities: parts.memberAbilities,
     facts: options.storeFacts,
     fileBuckets: () => live.fileBuckets,
+    keepingCommand: () => keepingCommand(live.config, ring.topology, parts.local.replica.buckets.all.keys()),
   });
 }
 
