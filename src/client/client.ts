@@ -259,7 +259,7 @@ export class MurmurClient {
       learner: new RingLearner(knownNodes, limits, world, clock),
       retries: new TokenBucket(limits.retryTokensMax),
       hedges: new TokenBucket(limits.hedgeTokensMax),
-      stats: { hedgesSent: 0, hedgesWon: 0, retries: 0 },
+      stats: { hedgesSent: 0, hedgesWon: 0, hedgesWithoutBudget: 0, hedgesWithoutSpare: 0, retries: 0 },
       contexts: new Contexts(limits.contextsMax, (bucket) => knownNodes.typeOf(bucket)),
       timeoutMs: checkedTimeout(options.timeoutMs ?? limits.timeoutMs),
       levels: levelsOf(options, NO_LEVELS),

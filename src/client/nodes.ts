@@ -62,6 +62,13 @@ export function choose<Node extends Candidate>(
  * percentile is not enough: if it stalls often, that is as long as the stall.
  */
 const MEDIAN_FACTOR = 3;
+/**
+ * A node that answers nothing for this many times the median latency, while others answer quickly, counts as stalled.
+ * High percentiles would not do for that: a slow start or one pause of the machine raises them for a minute.
+ */
+const STALL_FACTOR = 4;
+/** An answer is quick if it takes at most this many times the median latency. */
+const QUICK_FACTOR = 1.5;
 const MEDIAN_LIFE_MS = 50;
 
 export class KnownNodes {
@@ -78,7 +85,9 @@ export class KnownNodes {
   /** The scheme of the given addresses: a client that was given https:// uses nothing else. */
   private readonly scheme: string;
   private turn = 0;
-  private medianMs = Number.POSITIVE_INFINITY;
+  /** The medians over all nodes of their 50th and their 90th percentile. */
+  private p50Ms = Number.POSITIVE_INFINITY;
+  private p90Ms = Number.POSITIVE_INFINITY;
   private medianUntilMs = 0;
 
   constructor(
@@ -191,13 +200,29 @@ export class KnownNodes {
 
   /** How long a read waits for this node before it is sent to a second one. */
   hedgeDelayMs(endpoint: Endpoint, nowMs: number): number {
-    if (nowMs >= this.medianUntilMs) {
-      const ordinary = this.all.flatMap((each) => each.p90Ms ?? []).sort((a, b) => a - b);
-      this.medianMs = ordinary[(ordinary.length - 1) >> 1] ?? Number.POSITIVE_INFINITY;
-      this.medianUntilMs = nowMs + MEDIAN_LIFE_MS;
-    }
-    const elsewhereMs = MEDIAN_FACTOR * this.medianMs;
-    return Math.max(this.limits.hedgeMsMin, Math.min(endpoint.lateAfterMs(nowMs), elsewhereMs));
+    this.estimate(nowMs);
+    return Math.max(this.limits.hedgeMsMin, Math.min(endpoint.lateAfterMs(nowMs), MEDIAN_FACTOR * this.p90Ms));
+  }
+
+  /** For how long a node must answer nothing, while others do, to count as stalled. */
+  stallDelayMs(nowMs: number): number {
+    this.estimate(nowMs);
+    return Math.max(this.limits.hedgeMsMin, STALL_FACTOR * this.p50Ms);
+  }
+
+  /** Whether a node has answered a request from after that time, and about as quickly as usual. */
+  isAnyQuickSince(timeMs: number): boolean {
+    const quickMs = Math.max(this.limits.hedgeMsMin / 2, QUICK_FACTOR * this.p50Ms);
+    return this.all.some(
+      ({ answeredAtMs, lastLatencyMs }) => lastLatencyMs <= quickMs && answeredAtMs - lastLatencyMs > timeMs,
+    );
+  }
+
+  private estimate(nowMs: number): void {
+    if (nowMs < this.medianUntilMs) return;
+    this.p50Ms = medianOf(this.all.flatMap((each) => each.medianMs ?? []));
+    this.p90Ms = medianOf(this.all.flatMap((each) => each.p90Ms ?? []));
+    this.medianUntilMs = nowMs + MEDIAN_LIFE_MS;
   }
 
   /** Finds out in the background which nodes are back. */
@@ -221,6 +246,11 @@ export class KnownNodes {
     byUrl.set(url, endpoint);
     return endpoint;
   }
+}
+
+/** Of two middle values the lower one. Without values it is infinite. */
+function medianOf(values: number[]): number {
+  return values.sort((a, b) => a - b)[(values.length - 1) >> 1] ?? Number.POSITIVE_INFINITY;
 }
 
 function datacenterProblemOf(datacenter: string | undefined, nodes: readonly NodeFacts[]): string {

@@ -81,6 +81,8 @@ class Operation {
   private readonly attempts: Attempts;
   /** A node was told that it gets a repeated attempt. */
   private wasMarked = false;
+  /** A hedge of this read was due, and was not sent. */
+  private wasHeldBack = false;
   private lastError: MurmurError | undefined;
   private trace: CallTrace | undefined;
   private cancelDeadline: () => void = nothing;
@@ -168,7 +170,7 @@ class Operation {
     const request = call.request(this.sentTimeoutMs, repeatedMs);
     if (!call.mayHedge) return withHeader(request, "Murmur-Began", this.attempts.beganUs);
     // Without this header the node might ask the late owner too, and wait for it as long again.
-    return withHeader(request, "Murmur-Late", call.owners.find(({ isLate }) => isLate)?.id);
+    return withHeader(request, "Murmur-Late", longestSilent(call.owners)?.id);
   }
 
   /**
@@ -181,10 +183,27 @@ class Operation {
     const askedMs = world.nowMs();
     const silenceMs = Math.max(1, this.hedgeDelayMs(endpoint, askedMs)) * 2 ** this.silences++;
     if (askedMs + silenceMs >= this.deadlineMs) return;
-    this.cancelHedge = world.after(silenceMs, () => {
+    this.awaitHedge(endpoint, askedMs, askedMs + silenceMs);
+  }
+
+  /** Waits until `dueMs`. A read is hedged earlier if its node has answered nothing for long from `silentSinceMs` on. */
+  private awaitHedge(endpoint: Endpoint, silentSinceMs: number, dueMs: number): void {
+    const { world, knownNodes } = this.parts;
+    const fromMs = world.nowMs();
+    const stallMs = this.call.mayHedge ? knownNodes.stallDelayMs(fromMs) : Number.POSITIVE_INFINITY;
+    const lookMs = silentSinceMs + stallMs > fromMs ? silentSinceMs + stallMs : fromMs + stallMs * LOOK_AGAIN_SHARE;
+    const waitMs = Math.max(0, Math.min(dueMs, lookMs) - fromMs);
+    const look = () => {
+      if (this.isOver || this.underWay.size === 0) return;
+      const isSilent = endpoint.answeredAtMs <= silentSinceMs;
+      // If no node is quick, this machine or the whole cluster is the cause, and a hedge would only add to the load.
+      if (dueMs <= lookMs || (isSilent && knownNodes.isAnyQuickSince(silentSinceMs))) this.hedge(endpoint);
+      else this.awaitHedge(endpoint, Math.max(silentSinceMs, endpoint.answeredAtMs), dueMs);
+    };
+    this.cancelHedge = world.after(waitMs, () => {
       // This process itself was late. The answer may have arrived: read it first.
-      if (world.nowMs() - askedMs > 2 * silenceMs) world.soon(() => this.hedge(endpoint));
-      else this.hedge(endpoint);
+      if (world.nowMs() - fromMs > 2 * waitMs) world.soon(look);
+      else look();
     });
   }
 
@@ -211,9 +230,15 @@ class Operation {
     for (const flight of this.underWay) flight.markLate();
     const spare = this.tried.length < limits.attemptsMax ? knownNodes.untriedNode(this.owners, this.tried) : undefined;
     const isPaid = spare !== undefined && (mayHedge ? hedges : retries).spend();
+    if (!isPaid && mayHedge && !this.wasHeldBack) this.countHeldBack(spare);
     if (isPaid && wouldCountTwice) this.dropFlights();
     if (isPaid) this.send(spare, mayHedge);
     this.awaitSilence(isPaid ? spare : silent);
+  }
+
+  private countHeldBack(spare: Endpoint | undefined): void {
+    this.wasHeldBack = true;
+    this.parts.stats[spare === undefined ? "hedgesWithoutSpare" : "hedgesWithoutBudget"]++;
   }
 
   private onOutcome(flight: InFlightRequest, outcome: HttpOutcome, isHedge: boolean): void {
@@ -331,6 +356,18 @@ class Operation {
 function mayBeForItsDate({ code }: AttemptFailure, outcome: HttpOutcome): boolean {
   return (code === "timeout" || code === "failed") && clockMsOf(outcome) !== undefined;
 }
+
+/** Of the late owners, the one that has been silent for longest. The others may only be waiting for it. */
+function longestSilent(owners: readonly Endpoint[]): Endpoint | undefined {
+  let found: Endpoint | undefined;
+  for (const owner of owners) {
+    if (owner.isLate && (found === undefined || owner.answeredAtMs < found.answeredAtMs)) found = owner;
+  }
+  return found;
+}
+
+/** While a node is silent and no other one is quick, a read looks again after this share of the time of a stall. */
+const LOOK_AGAIN_SHARE = 1 / 4;
 
 function nothing(): void {}
 

@@ -58,12 +58,16 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly headersFor?: ((url: string) => Readonly<Record<string, string>>) | undefined;
 }
 
-/** What a client has sent besides the first request of each call, since it was made. */
+/** What a client has sent besides the first request of each call, or has held back, since it was made. */
 export interface ClientStats {
   /** Reads that the client sent to a further node, because the first was slow. Hedges of nodes are in `replicas`. */
   readonly hedgesSent: number;
   /** How many of these hedged reads gave the result. */
   readonly hedgesWon: number;
+  /** Reads whose hedge was due, and was held back because the budget for hedges was spent. */
+  readonly hedgesWithoutBudget: number;
+  /** Reads whose hedge was due, and was held back because all other nodes were late or down too. */
+  readonly hedgesWithoutSpare: number;
   /** Requests that the client sent again: after a failure, or because a node seemed lost. */
   readonly retries: number;
 }

@@ -63,6 +63,11 @@ const who = (asked: readonly Asked[]) => asked.map(({ node, method }) => `${node
 /** Only requests for this key, because earlier ones, from before the ring was learned, may still arrive. */
 const whoFor = (key: string) => who(cluster.asked.filter(({ path }) => path.endsWith(`/${key}`)));
 
+function hedgesDue(): number {
+  const { hedgesSent, hedgesWithoutBudget, hedgesWithoutSpare } = db.stats();
+  return hedgesSent + hedgesWithoutBudget + hedgesWithoutSpare;
+}
+
 /** Reads a key, and lets the client's patience end each time that one of the `silent` nodes has got the request. */
 async function hedgedRead(...silent: readonly string[]): Promise<void> {
   const read = db.bucket("b").get("k");
@@ -70,7 +75,9 @@ async function hedgedRead(...silent: readonly string[]): Promise<void> {
     await eventually(() => whoFor("k").includes(`${node} GET`));
     // One round trip later the client has read what the node has answered, if anything.
     await (await fetch(`${cluster.urls[0]}/v1/cluster`)).arrayBuffer();
-    world.passToNextTimer();
+    // Before the hedge is due, the client looks several times whether the node has stalled.
+    const before = hedgesDue();
+    while (hedgesDue() === before && world.timers.length > 0) world.passToNextTimer();
   }
   assert.equal((await read).found, false);
 }

@@ -113,6 +113,10 @@ export class Endpoint {
   id: string | undefined;
   /** Unanswered requests that are not about a single key. */
   callsPending = 0;
+  /** When the node last answered a request about a key, by the monotonic clock. */
+  answeredAtMs: number = Number.NEGATIVE_INFINITY;
+  /** How long that answer took. */
+  lastLatencyMs = 0;
   /** Called when an answer names another step of the cluster than the answers before it. */
   onStep: ((step: number) => void) | undefined;
   private lastStep: unknown;
@@ -174,6 +178,10 @@ export class Endpoint {
   /** The time within which nine of ten answers come. Unlike `p99Ms`, stalls and pauses of the machine do not move it. */
   get p90Ms(): number | undefined {
     return this.latency.quantile(ORDINARY_SHARE);
+  }
+
+  get medianMs(): number | undefined {
+    return this.latency.quantile(0.5);
   }
 
   /** A request that is unanswered for longer than this is late. */
@@ -287,6 +295,10 @@ export class Endpoint {
     this.forget(flight);
     if (outcome.kind === "broken") this.latency.recordCensored(ageMs, nowMs);
     else this.latency.record(ageMs, nowMs);
+    if (outcome.kind === "answer") {
+      this.answeredAtMs = nowMs;
+      this.lastLatencyMs = ageMs;
+    }
     this.recordEnding(outcome);
   }
 

@@ -1,0 +1,121 @@
+/** When the client hedges the read of a silent node, after a slow start has raised its high percentiles. No real time passes. */
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import type { HttpOutcome } from "../../src/client/connection/messages.js";
+import type { Pool } from "../../src/client/connection/pool.js";
+import { CLIENT_LIMITS } from "../../src/client/limits.js";
+import { NodeLimits } from "../../src/client/node-limits.js";
+import { KnownNodes } from "../../src/client/nodes.js";
+import { begin } from "../../src/client/operation.js";
+import { REAL_WORLD } from "../../src/client/world.js";
+import { SimClock } from "../../src/sim/clock.js";
+import { TokenBucket } from "../../src/util/token-bucket.js";
+import { TransientSet } from "../../src/util/transient-map.js";
+
+const NODES = ["n1", "n2", "n3"];
+const USUAL_MS = 2;
+const SLOW_START_MS = 80;
+const STALL_MS = 150;
+const ANSWER: HttpOutcome = { kind: "answer", status: 200, headers: {}, body: Buffer.alloc(0) };
+
+/** The calls of a client, over connections that answer after `latencyOf` on a simulated clock. */
+class Scene {
+  readonly clock = new SimClock();
+  readonly stats = { hedgesSent: 0, hedgesWon: 0, hedgesWithoutBudget: 0, hedgesWithoutSpare: 0, retries: 0 };
+  latencyOf: (node: string) => number = () => USUAL_MS;
+  private readonly nodes: KnownNodes;
+  private readonly parts: Parameters<typeof begin>[0];
+
+  constructor(context: TestContext) {
+    const { clock, stats } = this;
+    const after = (delayMs: number, fn: () => void) => clock.after(delayMs, fn);
+    const world = {
+      ...REAL_WORLD,
+      nowMs: () => clock.nowMs(),
+      after,
+      afterIdle: after,
+      soon: (fn: () => void) => void after(0, fn),
+    };
+    this.nodes = new KnownNodes(
+      NODES.map((node) => `http://${node}`),
+      world,
+      CLIENT_LIMITS,
+    );
+    for (const [index, endpoint] of this.nodes.nodes.entries()) {
+      context.mock.method(
+        (endpoint as unknown as { pool: Pool }).pool,
+        "send",
+        (_: unknown, done: (outcome: HttpOutcome) => void) => {
+          after(this.latencyOf(NODES[index] as string), () => done(ANSWER));
+          return { wasSent: true, destroy: () => true, unref() {} };
+        },
+      );
+    }
+    this.parts = {
+      knownNodes: this.nodes,
+      limits: CLIENT_LIMITS,
+      nodeLimits: new NodeLimits(CLIENT_LIMITS, world),
+      retries: new TokenBucket(CLIENT_LIMITS.retryTokensMax),
+      hedges: new TokenBucket(CLIENT_LIMITS.hedgeTokensMax),
+      clock: { onRead: () => true },
+      underWay: new TransientSet(),
+      admit() {},
+      timeoutMs: CLIENT_LIMITS.timeoutMs,
+      world,
+      stats,
+    } as never;
+    // A fifth of the reads are from a slow start.
+    this.latencyOf = () => SLOW_START_MS;
+    this.read(400);
+    this.latencyOf = () => USUAL_MS;
+    this.read(1600);
+    Object.assign(stats, { hedgesSent: 0, hedgesWithoutSpare: 0 });
+  }
+
+  /** Reads once in each millisecond, at one first owner after the other. Returns the longest latency. */
+  read(count: number): number {
+    const { clock, nodes } = this;
+    const latenciesMs: number[] = [];
+    for (let index = 0; index < count; index++) {
+      const askedMs = clock.nowMs();
+      const first = index % NODES.length;
+      const owners = [...nodes.nodes.slice(first), ...nodes.nodes.slice(0, first)];
+      const request = () => ({ method: "GET", path: "/", headers: [], body: undefined }) as const;
+      const take = () => latenciesMs.push(clock.nowMs() - askedMs) > 0;
+      const what = { kind: "key", isWrite: false, mayHedge: true, isIdempotent: true, clock: undefined } as const;
+      begin(this.parts, { ...what, owners, request, take, onFailed: assert.ifError }, {});
+      clock.runUntil(askedMs + 1);
+    }
+    clock.runUntil(clock.nowMs() + 2 * STALL_MS);
+    assert.equal(latenciesMs.length, count);
+    return Math.max(...latenciesMs);
+  }
+
+  stall(nodes: readonly string[], forMs = STALL_MS): void {
+    const untilMs = this.clock.nowMs() + forMs;
+    this.latencyOf = (node) => USUAL_MS + (nodes.includes(node) ? Math.max(0, untilMs - this.clock.nowMs()) : 0);
+  }
+}
+
+test("no read waits out the stall of one node, and only the few that it had got are hedged", (context) => {
+  const scene = new Scene(context);
+  scene.stall(["n2"]);
+  assert.ok(scene.read(300) < 6 * USUAL_MS);
+  assert.ok(scene.stats.hedgesSent <= 4);
+});
+
+test("while all nodes stand still, none counts as stalled", (context) => {
+  const scene = new Scene(context);
+  // A read that takes longer than those of the slow start is hedged by the high percentile, stall or not.
+  scene.stall(NODES, SLOW_START_MS - 20);
+  scene.read(300);
+  assert.equal(scene.stats.hedgesSent, 0);
+});
+
+test("a node that answers other reads has not stalled, even if one of them takes long", (context) => {
+  const scene = new Scene(context);
+  let reads = 0;
+  scene.latencyOf = () => (++reads % 10 === 0 ? 40 : USUAL_MS);
+  scene.read(300);
+  assert.equal(scene.stats.hedgesSent, 0);
+});
