@@ -16,6 +16,7 @@ import { judged } from "../../src/cli/bench/verdict.js";
 import { buildProgram } from "../../src/cli/program.js";
 import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
+import { machineTimeIn } from "../../src/testing/load/machine-time.js";
 import { type Counts, Histogram, type LoadReport, merged, samplesFor } from "../../src/testing/load/report.js";
 import { SeededRandom, shuffled } from "../../src/util/seeded-random.js";
 
@@ -48,9 +49,11 @@ function side(readRounds: readonly Counts[], changed: Partial<LoadReport> = {}):
 
     nodeHedges: 500,
     clientHedges: 100,
+    clientHeldBack: { withoutBudget: 3, withoutSpare: 4 },
     seconds: readRounds.length,
     overrunSeconds: 0,
     cpuMicros: 1,
+    machineTime: { all: 1000, idle: 600, stolen: 0 },
     loopLagMs: 0,
     ...changed,
   };
@@ -110,6 +113,26 @@ test("nothing is told of a run that was not sound, and only errors and a stop fa
     assert.match(verdict.sentence, reason);
     assert.deepEqual([verdict.kind, hasFailed], ["unknown", fails]);
   }
+});
+
+test("the result says how busy the machine was and which hedges were held back, and advises a lower rate", () => {
+  const clusterCounts = { reads: 1, hedges: new Map(Object.entries({ refused: 1, postponed: 2 })) };
+  const calm = judge([STALLED, HEDGED], { clusterCounts });
+  assert.deepEqual(calm.warnings, []);
+  assert.match(resultText(calm), /machine: 60 % of the CPU time was idle, and 0 % was stolen/);
+  assert.match(
+    resultText(calm),
+    /by nodes 1 for their budget, 2 for their own lag; by the client 3 for its budget, 4 as/,
+  );
+  const full = judge([STALLED, { ...HEDGED, machineTime: { all: 100, idle: 15, stolen: 13 } }]);
+  assert.match(full.warnings.join("\n"), /only 15 % .* --rate 600\n.*has taken 13 %/);
+});
+
+test("only the cores that the process may use count for the idle time", () => {
+  const stat =
+    "cpu  9 9 9 9 9 9 9 9 9 9\ncpu0 10 0 5 70 5 0 0 10 7 0\ncpu1 0 0 0 100 0 0 0 0 0 0\ncpu2 50 0 0 50 0 0 0 0 0 0\n";
+  assert.deepEqual(machineTimeIn(stat, "Cpus_allowed_list:\t0,2-3\n"), { all: 200, idle: 125, stolen: 10 });
+  assert.deepEqual(machineTimeIn(stat, ""), { all: 300, idle: 225, stolen: 10 });
 });
 
 test("the defaults give p99.9 enough reads, and a comparison with a fault takes under 90 seconds of turns", () => {

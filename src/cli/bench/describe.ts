@@ -7,6 +7,7 @@ import { type Histogram, PERCENTILES } from "../../testing/load/report.js";
 import type { Curve } from "../../web/parts/tail.js";
 import { counted, figure, grouped } from "../output/terminal.js";
 import { FAULT_TEXTS } from "./own-cluster.js";
+import { NEVER } from "./settings.js";
 import type { CurvePanel } from "./svg.js";
 import type { BenchResult, Figures } from "./verdict.js";
 
@@ -109,9 +110,28 @@ export function countLines(result: BenchResult): string[][] {
     return [
       `${names.length > 1 ? `hedge ${names[index]}: ` : ""}${counted(requests, "request")}, ${rates}; errors: ${failed}`,
       `hedges: ${side.extraPercent.toFixed(2)} % of the reads (${hedges})`,
+      ...(result.settings.policies[index] === NEVER ? [] : [`held back: ${heldBackText(result, side)}`]),
+      `machine: ${machineUseText(side)}`,
       `generator: ${coresOf(side).toFixed(2)} of a core, loop lag ${figure(report.loopLagMs)} ms at p99${waited}`,
     ];
   });
+}
+
+/** The nodes count for all their clients. */
+function heldBackText({ clusterCounts }: BenchResult, { report: { clientHeldBack } }: Figures): string {
+  const { withoutBudget, withoutSpare } = clientHeldBack;
+  const byClient = `by the client ${grouped(withoutBudget)} for its budget, ${grouped(withoutSpare)} as all nodes were late`;
+  if (clusterCounts === undefined) return byClient;
+  const [refused, postponed] = ["refused", "postponed"].map((outcome) =>
+    grouped(clusterCounts.hedges.get(outcome) ?? 0),
+  );
+  return `by nodes ${refused} for their budget, ${postponed} for their own lag; ${byClient}`;
+}
+
+function machineUseText({ idlePercent, stolenPercent }: Figures): string {
+  if (idlePercent === undefined) return "the system does not tell how busy its cores were";
+  const stolen = stolenPercent === undefined ? "" : `, and ${stolenPercent.toFixed(0)} % was stolen by the host`;
+  return `${idlePercent.toFixed(0)} % of the CPU time was idle${stolen}`;
 }
 
 export function coresOf({ report }: Figures): number {

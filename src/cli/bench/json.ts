@@ -54,6 +54,8 @@ function sideJson(side: Figures, counts: HedgeCounts | undefined): object {
     errors: Object.fromEntries(side.errors),
     ownHedges: { nodes: report.nodeHedges, client: report.clientHedges, extraReadsPercent: extraPercent },
     hedges: counts && { ...Object.fromEntries(counts.hedges), extraReadsPercent: extraReadsPercent(counts) },
+    clientHeldBack: report.clientHeldBack,
+    machine: { idlePercent: side.idlePercent, stolenPercent: side.stolenPercent },
     generator: { cores: coresOf(side), waitedP99Ms: waitedMs, loopLagMs: report.loopLagMs },
   };
 }

@@ -45,6 +45,7 @@ const CLOSED_UNDER_WAY = 32;
 const UNDER_WAY_MAX = 4096;
 /** The timeout is longer than a client's default, so that slow requests are measured, not cut off. */
 const TIMEOUT_MS = 10_000;
+const START_EXPECTED_MS = 30_000;
 /** Nodes need some milliseconds for their metrics, so these are read before the measurement begins. */
 const SCRAPE_AHEAD_MS = 400;
 
@@ -55,7 +56,9 @@ export async function measure(settings: Settings, options: ClusterOptions, watch
   watcher.signal.addEventListener("abort", stop);
   try {
     if (settings.fault !== undefined) watcher.onStep("starting a cluster of its own, on free ports");
-    target = await (settings.fault === undefined ? runningTarget : ownTarget)(settings, options);
+    const overdue = setTimeout(() => watcher.onStep("still starting; Ctrl-C twice gives up"), START_EXPECTED_MS);
+    const starting = (settings.fault === undefined ? runningTarget : ownTarget)(settings, options);
+    target = await starting.finally(() => clearTimeout(overdue));
     return await new Run(settings, target, load, watcher).finish();
   } catch (error) {
     // Ctrl-C also ends processes that are just starting, which needs no other message.

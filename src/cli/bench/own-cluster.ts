@@ -12,7 +12,7 @@ import { hedgePolicyText } from "../../core/config/hedge-policy.js";
 import { loadClusterFile, parseClusterFile } from "../../server/cluster-file/cluster-file.js";
 import { TURN_MS } from "../../testing/load/plan.js";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../testing/start-cluster.js";
-import { durationText } from "../../util/text.js";
+import { durationText, TIMER_MS_MAX } from "../../util/text.js";
 import { loadConfig } from "../connection/cluster.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
 import type { Fault } from "./settings.js";
@@ -83,9 +83,10 @@ function fitted(replication: Replication, nodes: readonly NodeConfig[]): Replica
   return Object.fromEntries(counts.filter(([, count]) => count > 0));
 }
 
+/** Like `murmur up`, this waits for the nodes however long they take. A second Ctrl-C ends the command. */
 export async function startOwn(options: ClusterOptions): Promise<TestCluster> {
   try {
-    return await startCluster(options);
+    return await startCluster({ ...options, deadlineMs: TIMER_MS_MAX });
   } catch (error) {
     const { message } = error as Error;
     if (error instanceof TypeError) throw usage(`--fault: the settings do not fit ${NODES_MAX} nodes: ${message}`);

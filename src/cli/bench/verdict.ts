@@ -21,6 +21,11 @@ const FAILED_SHARE_MAX = 0.01;
 const REACHED_SHARE_MIN = 0.9;
 /** A machine is too busy if one in a hundred of the floor's bytes, or of the generator's requests, waits this long. */
 const BUSY_MS = 25;
+/** With less idle CPU time, requests wait for the cores so often that the tail is theirs. */
+const IDLE_PERCENT_MIN = 30;
+/** The advised rate would leave about this much idle. */
+const IDLE_PERCENT_ADVISED = 50;
+const STOLEN_PERCENT_MAX = 5;
 const TAIL = 0.999;
 
 /** The percentiles that a sentence can be about, the highest first. */
@@ -42,6 +47,9 @@ export interface Figures {
   readonly extraPercent: number;
   /** How late requests left the generator, at p99. */
   readonly waitedMs: number | undefined;
+  /** The shares of this machine's CPU time in the side's turns; undefined where the system does not tell them. */
+  readonly idlePercent: number | undefined;
+  readonly stolenPercent: number | undefined;
 }
 
 export interface Verdict {
@@ -78,6 +86,8 @@ export function judged(measurement: Measurement): BenchResult {
 function figuresOf(report: LoadReport): Figures {
   const errors = allErrors([report]);
   const reads = merged(report.readRounds);
+  const { all, idle, stolen } = report.machineTime;
+  const percentOf = (time: number | undefined) => (time === undefined || all <= 0 ? undefined : (100 * time) / all);
   return {
     report,
     reads,
@@ -87,6 +97,8 @@ function figuresOf(report: LoadReport): Figures {
     perSecond: report.answered / Math.max(0.001, report.seconds),
     extraPercent: (100 * (report.nodeHedges + report.clientHedges)) / Math.max(1, reads.count),
     waitedMs: merged([report.waits]).quantile(0.99),
+    idlePercent: percentOf(idle),
+    stolenPercent: percentOf(stolen),
   };
 }
 
@@ -130,6 +142,17 @@ function remarksOn({ settings, setup, sides }: Measurement, figures: readonly Fi
       "the bucket's policy is never, so the nodes do the same on both sides; --hedge p95 compares with another",
     );
   }
+  const idlePercent = Math.min(...figures.map((side) => side.idlePercent ?? 100));
+  if (idlePercent < IDLE_PERCENT_MIN) {
+    const advised = Math.max(1, Number(((rate * (100 - IDLE_PERCENT_ADVISED)) / (100 - idlePercent)).toPrecision(1)));
+    const cause = `only ${idlePercent.toFixed(0)} % of the CPU time was idle, so requests have waited for the cores`;
+    remarks.push(`${cause}: end other programs, or lower the rate, as with --rate ${advised}`);
+  }
+  const stolenPercent = Math.max(...figures.map((side) => side.stolenPercent ?? 0));
+  if (stolenPercent > STOLEN_PERCENT_MAX)
+    remarks.push(
+      `the host of this machine has taken ${stolenPercent.toFixed(0)} % of its CPU time: measure again later`,
+    );
   const missing = sumOf(sides.map((side) => side.missing));
   if (missing > 0)
     remarks.push(`${counted(missing, "read")} found no value: it had expired, or not yet reached that replica`);

@@ -398,6 +398,7 @@ interface HedgesHost {
 class Hedges {
   private readonly sent: Hedged[] = [];
   private wasRefused = false;
+  private wasPostponed = false;
 
   constructor(
     private readonly parts: CoordinatorParts,
@@ -448,6 +449,8 @@ class Hedges {
     this.calls.after(delayMs, () => {
       if (this.calls.hasAnswered(node)) return;
       const isLagging = clock.nowMs() - dueMs > delayMs;
+      if (isLagging && !this.wasPostponed) this.count("postponed");
+      this.wasPostponed ||= isLagging;
       if (isLagging) this.wait(node, delayMs);
       // The budget may have tokens later. The wait doubles, so there are few tries until the deadline.
       else if (!this.send(node)) this.wait(node, 2 * delayMs);
@@ -474,7 +477,7 @@ class Hedges {
     return this.hedge.after.kind !== "always" && this.hedge.after.kind !== "never";
   }
 
-  private count(outcome: "sent" | "won" | "wasted" | "cancelled" | "refused"): void {
+  private count(outcome: "sent" | "won" | "wasted" | "cancelled" | "refused" | "postponed"): void {
     this.parts.meter.count("murmur_hedges_total", { outcome });
   }
 }

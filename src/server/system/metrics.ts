@@ -147,7 +147,7 @@ const OVERLOAD: Metrics = {
 const READS_AND_WRITES: Metrics = {
   murmur_peer_seconds: histogram("The time that another node takes to answer a read.", { peer: PEER }),
   murmur_hedges_total: counter("Additional requests of hedged reads.", {
-    outcome: "sent, won, wasted, cancelled, refused",
+    outcome: "sent, won, wasted, cancelled, refused, postponed",
   }),
   murmur_read_repairs_total: renamed(
     counter("Replicas that a read found behind, and to which it sent the merged state (read repair)."),

@@ -4,7 +4,7 @@
 import { type Bucket, type GetOptions, MurmurClient, MurmurError, type PutOptions } from "../../client/client.js";
 import { scanStart } from "./mix.js";
 import { keyName, type LoadPlan } from "./plan.js";
-import { type LoadRequest, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
+import { type ClientHedges, type LoadRequest, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
 
 export class ClientSender implements Sender {
   private readonly client: MurmurClient;
@@ -19,8 +19,9 @@ export class ClientSender implements Sender {
     this.writing = { ...(writeLevel && { consistency: writeLevel }) };
   }
 
-  get hedges(): number {
-    return this.client.stats().hedgesSent;
+  get hedges(): ClientHedges {
+    const { hedgesSent, hedgesWithoutBudget, hedgesWithoutSpare } = this.client.stats();
+    return { sent: hedgesSent, withoutBudget: hedgesWithoutBudget, withoutSpare: hedgesWithoutSpare };
   }
 
   ask({ rank, value, scanKeys }: LoadRequest, _restMs: number, ended: OnEnded): void {

@@ -3,18 +3,20 @@
  * a coordinator and a replica. No store on this machine can have a shorter tail. A high floor tells that the machine is
  * busy with other work.
  */
+
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { fileURLToPath } from "node:url";
 import type { LoadRequest, OnEnded, Sender } from "./sender.js";
+import { NO_HEDGES } from "./sender.js";
 
 const RELAY = fileURLToPath(new URL("./floor-relay.js", import.meta.url));
 const BYTE = Buffer.from("x");
 const BROKEN = "connection";
 
 export class FloorSender implements Sender {
-  readonly hedges = 0;
+  readonly hedges = NO_HEDGES;
   private readonly relays: ChildProcess[] = [];
   /** The requests that wait for their byte. Bytes come back in the order in which they were sent. */
   private readonly waiting: OnEnded[] = [];

@@ -11,11 +11,20 @@ import { SeededRandom } from "../../util/seeded-random.js";
 import { ClientSender } from "./client.js";
 import { FloorSender } from "./floor.js";
 import { LoadHttpClient } from "./http.js";
+import { added, machineTime, NO_TIME } from "./machine-time.js";
 import { Metronome, SCHEDULE_STREAM, sharedNowMs } from "./metronome.js";
 import { Requests } from "./mix.js";
 import { type LoadPlan, type Schedule, type Side, scheduleOf, TURN_MS, type Turn } from "./plan.js";
 import type { LoadProgress, LoadReport } from "./report.js";
-import { type LoadRequest, NEVER_SENT, NO_ROOM, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
+import {
+  type ClientHedges,
+  type LoadRequest,
+  NEVER_SENT,
+  NO_ROOM,
+  NO_VALUE,
+  type OnEnded,
+  type Sender,
+} from "./sender.js";
 import { Tally } from "./tally.js";
 
 const ONLY_SIDE: Side = { kind: "cluster" };
@@ -27,7 +36,7 @@ interface RunningSide {
   readonly sender: Sender;
   readonly tally: Tally;
   /** The hedges of the sender when its first counted turn began; undefined until then. */
-  hedgesBefore: number | undefined;
+  hedgesBefore: ClientHedges | undefined;
   /** When the side's last counted turn ended, and when its last counted request did. */
   lastTurnMs: number;
   lastAnswerMs: number;
@@ -44,6 +53,7 @@ export class Generator {
   private dueMs: number | undefined;
   private turnIndex = 0;
   private cpuBefore = process.cpuUsage();
+  private machineBefore = NO_TIME;
   private underWay = 0;
   private answered = 0;
   private failed = 0;
@@ -68,6 +78,7 @@ export class Generator {
       await Promise.all([metronome?.ready(), ...this.sides.map(({ sender }) => sender.open?.())]);
       this.lag.enable();
       this.cpuBefore = process.cpuUsage();
+      this.machineBefore = machineTime();
       this.startMs = sharedNowMs();
       metronome?.begin(this.startMs, () => this.sendDue());
       onBegun();
@@ -170,10 +181,13 @@ export class Generator {
   private endTurn(endMs: number): void {
     const { user, system } = process.cpuUsage(this.cpuBefore);
     this.cpuBefore = process.cpuUsage();
+    const { machineBefore } = this;
+    this.machineBefore = machineTime();
     if (this.turn.round === undefined) return this.lag.reset();
     const side = this.sides[this.turn.side] as RunningSide;
     side.tally.turnsMs += endMs - this.turnIndex * TURN_MS;
     side.tally.cpuMicros += user + system;
+    side.tally.machineTime = added(side.tally.machineTime, added(this.machineBefore, machineBefore, -1));
     side.lastTurnMs = endMs;
   }
 
@@ -194,7 +208,13 @@ export class Generator {
     const policies = this.sides.filter(({ sender }) => !(sender instanceof FloorSender)).length;
     return this.sides.map(({ tally, sender, hedgesBefore = sender.hedges, lastTurnMs, lastAnswerMs }) => {
       const overrunMs = tally.turnsMs === 0 ? 0 : Math.max(0, lastAnswerMs - lastTurnMs) / policies;
-      return tally.report(overrunMs, sender.hedges - hedgesBefore, loopLagMs);
+      const since = (name: keyof ClientHedges) => sender.hedges[name] - hedgesBefore[name];
+      const hedges = {
+        sent: since("sent"),
+        withoutBudget: since("withoutBudget"),
+        withoutSpare: since("withoutSpare"),
+      };
+      return tally.report(overrunMs, hedges, loopLagMs);
     });
   }
 }

@@ -5,12 +5,21 @@
  * It does not use node:http, because a client of node:http needs more CPU than its server. On a machine that both
  * share, the client would limit the result.
  */
+
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { parseServerTiming } from "../../client/values.js";
 import { scanStart } from "./mix.js";
 import { keyName, type LoadPlan } from "./plan.js";
-import { type ErrorCode, type LoadRequest, NO_ANSWER, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
+import {
+  type ErrorCode,
+  type LoadRequest,
+  NO_ANSWER,
+  NO_HEDGES,
+  NO_VALUE,
+  type OnEnded,
+  type Sender,
+} from "./sender.js";
 
 export interface HttpResponse {
   readonly status: number;
@@ -207,7 +216,7 @@ interface Target {
 const OPENING_MAX = 32;
 
 export class LoadHttpClient implements Sender {
-  readonly hedges = 0;
+  readonly hedges = NO_HEDGES;
   private readonly targets: readonly Target[];
   private readonly bucket: string;
   private readonly path: string;

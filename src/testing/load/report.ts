@@ -4,6 +4,8 @@
  */
 
 import { assert } from "../../util/assert.js";
+import type { MachineTime } from "./machine-time.js";
+import type { ClientHedges } from "./sender.js";
 
 const LEAST_MS = 0.001;
 const BUCKETS_PER_DOUBLING = 64;
@@ -125,12 +127,15 @@ export interface LoadReport {
   readonly nodeHedges: number;
   /** Reads that the client has sent to a second node. */
   readonly clientHedges: number;
+  readonly clientHeldBack: Omit<ClientHedges, "sent">;
   /** The time of the side's turns, and of the wait for its last answers. */
   readonly seconds: number;
   /** The wait for the last answers alone. It is long if the cluster is behind the schedule. */
   readonly overrunSeconds: number;
   /** The CPU time of the generator. */
   readonly cpuMicros: number;
+  /** How the cores of the generator's machine have spent the side's turns. */
+  readonly machineTime: MachineTime;
   /** The 99th percentile of the delays of the generator's event loop. */
   readonly loopLagMs: number;
 }

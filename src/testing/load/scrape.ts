@@ -8,11 +8,11 @@ import type { LoadPlan } from "./plan.js";
 
 export interface HedgeCounts {
   readonly reads: number;
-  /** Hedged replica calls by outcome, as in the metric: sent, won, wasted, cancelled, refused. */
+  /** Hedged replica calls by outcome, as in the metric: sent, won, wasted, cancelled, refused, postponed. */
   readonly hedges: ReadonlyMap<string, number>;
 }
 
-const OUTCOMES = ["sent", "won", "wasted", "cancelled", "refused"] as const;
+const OUTCOMES = ["sent", "won", "wasted", "cancelled", "refused", "postponed"] as const;
 
 const SCRAPE_MS_MAX = 5000;
 const READS = "murmur_reads_total";

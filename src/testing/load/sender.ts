@@ -39,9 +39,17 @@ export const SILENT: ReadonlySet<string> = new Set([NO_ANSWER, NEVER_SENT, "time
  */
 export type OnEnded = (errorCode: ErrorCode, replicas?: readonly Replica[]) => void;
 
+/** How many reads a sender has sent to a second node, and for how many it has held that back. */
+export interface ClientHedges {
+  readonly sent: number;
+  readonly withoutBudget: number;
+  readonly withoutSpare: number;
+}
+
+export const NO_HEDGES: ClientHedges = { sent: 0, withoutBudget: 0, withoutSpare: 0 };
+
 export interface Sender {
-  /** How many reads the sender has sent to a second node. */
-  readonly hedges: number;
+  readonly hedges: ClientHedges;
   /** Resolves when the sender is ready to send. */
   open?(): Promise<void>;
   /** Whether a request to this node can leave now. */

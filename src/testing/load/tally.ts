@@ -3,14 +3,16 @@
  * numbers.
  */
 import type { Replica } from "../../client/options.js";
+import { type MachineTime, NO_TIME } from "./machine-time.js";
 import { Histogram, type LoadReport } from "./report.js";
-import { type ErrorCode, hedgesAmong, NO_VALUE, SILENT } from "./sender.js";
+import { type ClientHedges, type ErrorCode, hedgesAmong, NO_VALUE, SILENT } from "./sender.js";
 
 export class Tally {
   readonly waits = new Histogram();
   /** The time of the side's turns so far, and the generator's CPU time in them. */
   turnsMs = 0;
   cpuMicros = 0;
+  machineTime: MachineTime = NO_TIME;
   private readonly readRounds: readonly Histogram[];
   private readonly writes = new Histogram();
   private readonly errors = new Map<string, number>();
@@ -35,8 +37,8 @@ export class Tally {
     (round === undefined ? this.writes : (this.readRounds[round] as Histogram)).record(latencyMs);
   }
 
-  report(overrunMs: number, clientHedges: number, loopLagMs: number): LoadReport {
-    const { answered, missing, nodeHedges, cpuMicros } = this;
+  report(overrunMs: number, { sent: clientHedges, ...clientHeldBack }: ClientHedges, loopLagMs: number): LoadReport {
+    const { answered, missing, nodeHedges, cpuMicros, machineTime } = this;
     return {
       readRounds: this.readRounds.map((reads) => reads.toCounts()),
       writes: this.writes.toCounts(),
@@ -48,7 +50,9 @@ export class Tally {
       missing,
       nodeHedges,
       clientHedges,
+      clientHeldBack,
       cpuMicros,
+      machineTime,
       loopLagMs,
     };
   }

@@ -218,7 +218,7 @@ test("hedging waits while the node's own event loop lags, because the answers ma
   cluster.nodeClock("n1").resume();
   cluster.network.resume("n1");
   cluster.runUntil(() => outcome !== undefined);
-  assert.equal(hedgesOf(cluster, "sent"), before);
+  assert.deepEqual([hedgesOf(cluster, "sent"), hedgesOf(cluster, "postponed")], [before, 1]);
 });
 
 test("a replica that was asleep finds the late requests cancelled, and refuses them without a read", () => {

@@ -11,6 +11,7 @@ murmur_hedges_total{outcome="sent"} 30
 murmur_hedges_total{outcome="won"} 20
 murmur_hedges_total{outcome="wasted"} 5
 murmur_hedges_total{outcome="cancelled"} 4
+murmur_hedges_total{outcome="postponed"} 3
 murmur_peer_seconds_bucket{le="0.001"} 3
 nodejs_version_info{version="v20.1.0",major="20"} 1
 `;
@@ -18,7 +19,14 @@ nodejs_version_info{version="v20.1.0",major="20"} 1
 test("reads and hedges are added up over all nodes and labels", () => {
   const { reads, hedges } = countsOf(TEXT + TEXT);
   assert.equal(reads, 2000);
-  assert.deepEqual(Object.fromEntries(hedges), { sent: 60, won: 40, wasted: 10, cancelled: 8, refused: 0 });
+  assert.deepEqual(Object.fromEntries(hedges), {
+    sent: 60,
+    won: 40,
+    wasted: 10,
+    cancelled: 8,
+    refused: 0,
+    postponed: 6,
+  });
 });
 
 test("the difference of two scrapes gives the hedges in between, in percent of the reads", () => {
