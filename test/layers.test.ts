@@ -8,12 +8,13 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   util: [],
   core: ["util"],
   sim: ["core", "util"],
-  server: ["core", "util"],
+  api: ["core", "util"],
+  server: ["api", "core", "util"],
   client: ["core/crdt", "core/ring", "util"],
-  testing: ["server", "client", "core", "util"],
+  testing: ["server", "client", "api", "core", "util"],
   // A browser loads only the files of web/. The pages take types from `#built/`, and the files of COPIES_FOR_PAGES.
   web: [],
-  cli: ["testing", "web", "sim", "server", "client", "core", "util"],
+  cli: ["testing", "web", "sim", "server", "client", "api", "core", "util"],
   "index.ts": ["server", "core"],
 };
 /** The stubs in web/ that build.mjs replaces with a copy of a file of util/. Such a file may import nothing. */

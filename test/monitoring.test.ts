@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
-import { PROBLEMS } from "../src/server/http/problem.js";
+import { PROBLEMS } from "../src/api/problem.js";
 import { PromMeter } from "../src/server/system/meter.js";
 import { METRICS } from "../src/server/system/metrics.js";
 import { pageText, ROOT } from "./pages.js";

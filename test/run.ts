@@ -50,7 +50,7 @@ const TOGETHER = [
     "core/replica",
     "sim",
   ],
-  ["server/http", "server/redis", "server", "cluster/extremes", "client"],
+  ["server/edge", "server/http", "server/redis", "server", "cluster/extremes", "client"],
   ["cli", "server/merge-function", "server/cluster-file", "testing"],
   ["server/storage", "server/system", "server/transport", "util", "cluster/torture", "sim/mutants"],
   ["core", "core/membership", "core/cluster-log", "core/node", "core/jobs", "core/rpc", "core/ring"],

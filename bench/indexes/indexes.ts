@@ -1,8 +1,8 @@
 /** What secondary indexes cost: queries and writes beside Cassandra, and queries as the bucket grows. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import type { IndexesReport } from "../../src/api/reports/index-reports.js";
 import { MurmurClient } from "../../src/client/client.js";
-import type { IndexesReport } from "../../src/server/http/reports/index-reports.js";
 import { JSON_TYPE } from "../../src/util/json-value.js";
 import { grouped } from "../../src/util/words.js";
 import { NODES } from "../other-stores/store.js";

@@ -2,6 +2,19 @@
  * The reports about a node: those of /v1/cluster, /v1/ring, the probes of health and similar routes.
  */
 
+import type {
+  ClusterStatus,
+  ConflictsReport,
+  LatencyReport,
+  NodeStatus,
+  OwnersStatus,
+  ProcessStatus,
+  ReplicasReport,
+  RingStatus,
+  StampReport,
+  TopReport,
+} from "../api/reports/reports.js";
+import type { FileSettings } from "../api/reports/settings-reports.js";
 import { nodesOf } from "../core/cluster-log/next-command.js";
 import { overrideTexts } from "../core/config/bucket-overrides.js";
 import {
@@ -26,22 +39,9 @@ import { PHASES } from "../core/ring/topology.js";
 import { hasBit } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import { frozenBuckets } from "./cluster-file/file-settings.js";
-import type { StoreFacts } from "./http/layout/cluster-view.js";
-import type { ReportSource } from "./http/reports/report-source.js";
-import type {
-  ClusterStatus,
-  ConflictsReport,
-  LatencyReport,
-  NodeStatus,
-  OwnersStatus,
-  ProcessStatus,
-  ReplicasReport,
-  RingStatus,
-  StampReport,
-  TopReport,
-} from "./http/reports/reports.js";
-import type { FileSettings } from "./http/reports/settings-reports.js";
+import type { ReportSource } from "./edge/report-source.js";
 import { siblingOf } from "./http/sibling-answers.js";
+import type { StoreFacts } from "./layout/cluster-view.js";
 
 /** The process in which a node runs. */
 export interface Host {

@@ -1,9 +1,9 @@
 /**
  * Changes the members of a test cluster and asks for its indexes and feeds, by the routes that the command `murmur` uses.
  */
-import type { IndexesReport } from "../server/http/reports/index-reports.js";
-import type { LayoutReport } from "../server/http/reports/layout-reports.js";
-import type { ClusterStatus } from "../server/http/reports/reports.js";
+import type { IndexesReport } from "../api/reports/index-reports.js";
+import type { LayoutReport } from "../api/reports/layout-reports.js";
+import type { ClusterStatus } from "../api/reports/reports.js";
 import { untilNone } from "./processes.js";
 
 export interface Operator {

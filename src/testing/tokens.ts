@@ -3,7 +3,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { hashOfToken, isTokenId, newToken, parseGrant, ROLES, tokenLine } from "../server/http/tokens.js";
+import { hashOfToken, isTokenId, newToken, parseGrant, ROLES, tokenLine } from "../server/edge/tokens.js";
 
 /** Roles by the name of their token, such as `{ shop: ['read', 'write:carts'] }`. */
 export type TokenRoles = Readonly<Record<string, readonly string[]>>;

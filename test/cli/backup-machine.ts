@@ -4,7 +4,7 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ownKey, ownRecord } from "../../src/core/replica/rows.js";
 import { idOf, storedTokens, tokensRecord } from "../../src/core/replica/token-table.js";
-import { hashOfToken, tokenLine } from "../../src/server/http/tokens.js";
+import { hashOfToken, tokenLine } from "../../src/server/edge/tokens.js";
 import { withBackup } from "../../src/server/storage/backup-rows.js";
 import { writeStore } from "../../src/server/storage/open.js";
 import { murmur, type Ran, temporaryFolder } from "./harness.js";

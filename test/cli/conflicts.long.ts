@@ -1,7 +1,7 @@
 /** `murmur conflicts`: the lost updates of all nodes. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { ConflictsReport, StampReport } from "../../src/server/http/reports/reports.js";
+import type { ConflictsReport, StampReport } from "../../src/api/reports/reports.js";
 import { eventually } from "../eventually.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { murmur, problem, reply, startThree } from "./harness.js";

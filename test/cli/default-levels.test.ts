@@ -1,6 +1,7 @@
 /** No command works at a weaker consistency level than its bucket has, unless a flag says so. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import { frozenFindings } from "../../src/cli/monitoring/frozen-levels.js";
 import { firstState } from "../../src/core/cluster-log/founding.js";
 import type { BucketConfig, ClusterConfig } from "../../src/core/config/cluster.js";
@@ -10,7 +11,6 @@ import { layoutSpecOf } from "../../src/core/ring/ring.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import { fileSettingsOf } from "../../src/server/cluster-file/file-settings.js";
-import type { ClusterStatus } from "../../src/server/http/reports/reports.js";
 import { FakeNode, murmur, reply } from "./harness.js";
 
 /** A node whose bucket `b` has these settings. Each letter of `datacenters` is a member that owns a replica. */

@@ -1,7 +1,7 @@
 /** `murmur hints`: the table of hints, and `--wait` until they are delivered. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { HintsReport } from "../../src/server/http/reports/reports.js";
+import type { HintsReport } from "../../src/api/reports/reports.js";
 import { murmur, problem, reply, startThree } from "./harness.js";
 
 describe("murmur hints with fake nodes", () => {

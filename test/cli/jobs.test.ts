@@ -1,7 +1,7 @@
 /** `murmur jobs`, beside nodes of a release that does not report them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { JobsReport } from "../../src/server/http/reports/job-reports.js";
+import type { JobsReport } from "../../src/api/reports/job-reports.js";
 import { murmur, problem, reply, startThree } from "./harness.js";
 
 const REPORT: JobsReport = {

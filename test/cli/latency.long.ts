@@ -1,7 +1,7 @@
 /** `murmur latency`: the table of how long each node waits for each other node. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { LatencyReport } from "../../src/server/http/reports/reports.js";
+import type { LatencyReport } from "../../src/api/reports/reports.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { clusterFile, FakeNode, murmur, problem, reply, startThree, temporaryFolder } from "./harness.js";
 

@@ -10,7 +10,7 @@ import type { ProgressReport } from "../../src/core/cluster-log/next-command.js"
 import { apply, type ClusterState, type Command, positionOf } from "../../src/core/cluster-log/state.js";
 import { computeLayout, type Layout } from "../../src/core/ring/layout.js";
 import { firstTopology } from "../../src/core/ring/topology.js";
-import type { StoreFacts } from "../../src/server/http/layout/cluster-view.js";
+import type { StoreFacts } from "../../src/server/layout/cluster-view.js";
 import { Deadline } from "../eventually.js";
 import { configOf, startEdge } from "../server/http/harness.js";
 import { murmur, temporaryFolder } from "./harness.js";

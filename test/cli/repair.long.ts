@@ -1,7 +1,7 @@
 /** `murmur repair`: starts a repair at each node, waits until all are done, and prints the result. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { RepairReport } from "../../src/server/http/reports/reports.js";
+import type { RepairReport } from "../../src/api/reports/reports.js";
 import { murmur, problem, reply, startThree } from "./harness.js";
 
 const FOUND = { row: 0, stray: 0, gap: 0, leaf: 0, order: 0 };

@@ -11,7 +11,7 @@ import { type AuthorityChange, type IssuedFiles, issueFiles, type NodeCertificat
 import type { ClusterConfig, TlsFiles } from "../../src/core/config/cluster.js";
 import type { Clock } from "../../src/core/ports.js";
 import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
-import { hashOfToken, parseTokens } from "../../src/server/http/tokens.js";
+import { hashOfToken, parseTokens } from "../../src/server/edge/tokens.js";
 import { Certificate } from "../../src/server/system/certificate.js";
 import { isIssuer, readTlsFiles } from "../../src/server/system/tls.js";
 import { murmurIn, temporaryFolder } from "./harness.js";

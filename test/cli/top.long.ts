@@ -1,7 +1,7 @@
 /** `murmur top`: the hottest keys of all nodes. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { TopReport } from "../../src/server/http/reports/reports.js";
+import type { TopReport } from "../../src/api/reports/reports.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { murmur, problem, reply, startThree } from "./harness.js";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GROWTH_CAUSES } from "../../src/core/repair/collection/dead-records.js";
-import { type NodeReport, type Verdict, verdictOf } from "../../src/server/http/verdict.js";
+import { type NodeReport, type Verdict, verdictOf } from "../../src/server/survey/verdict.js";
 
 const NOW_MS = Date.UTC(2027, 0, 1);
 const IDS = ["n1", "n2", "n3", "n4"];

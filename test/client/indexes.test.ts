@@ -1,10 +1,10 @@
 /** Secondary indexes through the client, HTTP and the commands, with a real node in this process. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import type { IndexesReport } from "../../src/api/reports/index-reports.js";
 import type { AskClusterLog } from "../../src/cli/cluster-log/requests.js";
 import { untilBuilt } from "../../src/cli/indexes/indexes.js";
 import { type FindOptions, SiblingsError } from "../../src/client/client.js";
-import type { IndexesReport } from "../../src/server/http/reports/index-reports.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";

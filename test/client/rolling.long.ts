@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MurmurClient } from "../../src/client/client.js";
-import { PENDING_LEAST } from "../../src/server/http/server/admission.js";
+import { PENDING_LEAST } from "../../src/server/edge/admission.js";
 import { PRODUCTION } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 

@@ -1,7 +1,7 @@
 /** New settings reach a cluster of real processes by a rolling restart, while clients go on. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import type { ClusterStatus } from "../../src/server/http/reports/reports.js";
+import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import { ProcessCluster } from "../process-cluster.js";
 
 const cluster = await ProcessCluster.create({ nodes: 3, lines: ["buckets:", "  tags: { type: set }"] });

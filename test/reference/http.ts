@@ -1,8 +1,9 @@
 /** Makes the tables of routes and error codes in docs/reference/http.md. */
+
+import { PROBLEMS } from "../../src/api/problem.js";
 import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
 import { permissionFor } from "../../src/server/http/access-rules.js";
 import { openApi } from "../../src/server/http/openapi/openapi.js";
-import { PROBLEMS } from "../../src/server/http/problem.js";
 import { codeList, commentsIn, tableOf } from "./markdown.js";
 
 interface Operation {
@@ -33,7 +34,7 @@ function rowOf(method: string, path: string, { summary, description = "", parame
 }
 
 export function errorsTable(): string {
-  const comments = commentsIn("src/server/http/problem.ts");
+  const comments = commentsIn("src/api/problem.ts");
   const rows = Object.entries(PROBLEMS)
     .sort(([, one], [, other]) => one.status - other.status)
     .map(([code, { status, title }]) => [String(status), `\`${code}\``, comments.get(code) ?? `${title}.`]);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { test } from "node:test";
-import type { HintsReport } from "../../src/server/http/reports/reports.js";
+import type { HintsReport } from "../../src/api/reports/reports.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
 import { eachOf, ProcessCluster } from "../process-cluster.js";

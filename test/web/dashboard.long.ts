@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Page } from "playwright-core";
+import type { Overview } from "../../src/api/reports/survey-reports.js";
 import { MurmurClient } from "../../src/client/client.js";
-import type { Overview } from "../../src/server/http/reports/survey-reports.js";
 import { commandName } from "../../src/server/http/web-files.js";
 import type { TestCluster } from "../../src/testing/test-cluster.js";
 import { Deadline, eventually } from "../eventually.js";

@@ -2,9 +2,10 @@
  * The cluster that is measured: the running one, or one of the command's own. Everything that can refuse a run is asked
  * here, before the first write.
  */
+
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import type { ClusterConfig, Consistency } from "../../core/config/cluster.js";
 import { hedgePolicyText } from "../../core/config/hedge-policy.js";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { keyName, type LoadPlan } from "../../testing/load/plan.js";
 import type { TestCluster } from "../../testing/start-cluster.js";
 import { keyPath } from "../../util/network.js";

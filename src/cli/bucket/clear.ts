@@ -5,10 +5,10 @@
  * whether a key is gone, so the command cannot succeed while a key that it has seen is still there.
  */
 import { createInterface } from "node:readline";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { fixedCountOf, type Replication } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 import { totalOf } from "../../core/ring/missing-copies.js";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { partitionPath } from "../../util/network.js";
 import { positionIn } from "../../util/page-token.js";
 import { checkBucket } from "../arguments.js";

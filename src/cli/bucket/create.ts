@@ -1,8 +1,9 @@
 /**
  * `murmur bucket create`: adds a bucket through the cluster log, while the cluster runs.
  */
+
+import type { CreatedBucket } from "../../api/reports/layout-reports.js";
 import { CHANGEABLE } from "../../core/config/bucket-overrides.js";
-import type { CreatedBucket } from "../../server/http/reports/layout-reports.js";
 import { checkBucket } from "../arguments.js";
 import { openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import type { ClusterOptions } from "../connection/cluster.js";

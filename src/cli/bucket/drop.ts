@@ -1,8 +1,8 @@
 /**
  * `murmur bucket drop`: removes a bucket with all its keys, through the cluster log.
  */
-import type { DroppedBucket } from "../../server/http/reports/layout-reports.js";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import type { DroppedBucket } from "../../api/reports/layout-reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { checkBucket } from "../arguments.js";
 import { dropQueryFor } from "../cluster-log/generations.js";
 import { openClusterLog } from "../cluster-log/requests.js";

@@ -1,7 +1,7 @@
 /**
  * `murmur bucket list`: the buckets, their settings, and where each setting comes from.
  */
-import type { BucketReport, BucketsReport, SettingReport } from "../../server/http/reports/bucket-reports.js";
+import type { BucketReport, BucketsReport, SettingReport } from "../../api/reports/bucket-reports.js";
 import { nearestName } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
 import { openClusterLog } from "../cluster-log/requests.js";

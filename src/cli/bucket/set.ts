@@ -1,9 +1,10 @@
 /**
  * `murmur bucket set`: changes the settings of a bucket, and switches its feed, while the cluster runs.
  */
+
+import type { ChangedBucket } from "../../api/reports/bucket-reports.js";
+import type { SwitchedFeed } from "../../api/reports/layout-reports.js";
 import { CHANGEABLE, type Changeable } from "../../core/config/bucket-overrides.js";
-import type { ChangedBucket } from "../../server/http/reports/bucket-reports.js";
-import type { SwitchedFeed } from "../../server/http/reports/layout-reports.js";
 import { dropQueryFor } from "../cluster-log/generations.js";
 import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";

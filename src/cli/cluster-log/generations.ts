@@ -1,7 +1,7 @@
 /**
  * The parameters with which a drop says what it means, so that it destroys nothing that is made after the command has ended.
  */
-import type { Generations } from "../../server/http/reports/layout-reports.js";
+import type { Generations } from "../../api/reports/layout-reports.js";
 import type { ClusterRequest } from "../connection/cluster.js";
 import { type AskClusterLog, EarlierRelease } from "./requests.js";
 

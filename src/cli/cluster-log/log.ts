@@ -1,7 +1,7 @@
 /**
  * `murmur log` shows the entries of the cluster log, and `murmur log recover` begins a new log.
  */
-import type { ClusterLogReport } from "../../server/http/reports/layout-reports.js";
+import type { ClusterLogReport } from "../../api/reports/layout-reports.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { visible } from "../output/one-line.js";

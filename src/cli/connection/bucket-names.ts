@@ -3,7 +3,7 @@
  * command that finds nothing names the nearest bucket that the cluster knows.
  */
 
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { nearestName } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
 import { CommandFailure } from "../exit.js";

@@ -8,6 +8,7 @@ import type { Agent } from "node:http";
 import { createRequire } from "node:module";
 import { relative } from "node:path";
 import type { AxiosResponse, AxiosStatic } from "axios";
+import type { MembersReport } from "../../api/reports/layout-reports.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import {
   type ConfigMistake,
@@ -15,7 +16,6 @@ import {
   mistakeLine,
   parseClusterFile,
 } from "../../server/cluster-file/cluster-file.js";
-import type { MembersReport } from "../../server/http/reports/layout-reports.js";
 import { authority, isLocalUrl } from "../../util/network.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";

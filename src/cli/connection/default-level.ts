@@ -2,11 +2,12 @@
  * The consistency level of a command that has a default of its own. It is never weaker than the bucket's level, since
  * readers may rely on that one: a bucket that writes at ALL is usually read at ONE.
  */
+
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { fixedCountOf, type Replication } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
 import { totalOf } from "../../core/ring/missing-copies.js";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { bucketSettingsIn } from "./bucket-names.js";
 
 /** The weakest level that is at least QUORUM, and at least the bucket's level for each of the `uses`. */

@@ -2,7 +2,7 @@
  * Sends one request to every node, for facts that each node knows only of itself. A
  * node that does not answer is reported; if no node answers, the command fails.
  */
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { checkNodeIds } from "../arguments.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { visible } from "../output/one-line.js";

@@ -20,7 +20,7 @@ import {
 } from "../../core/replica/rows.js";
 import { publicNameOf } from "../../core/ring/generations.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
-import { catalogOf } from "../../server/http/table-buckets.js";
+import { catalogOf } from "../../server/edge/table-buckets.js";
 import type { Backup } from "../../server/storage/backup-folder.js";
 import { type BackedUpBucket, bucketInBackup } from "../../server/storage/merged-backup/bucket.js";
 import { Coverage } from "../../server/storage/merged-backup/coverage.js";

@@ -6,9 +6,9 @@
  * deleted before that is missing.
  */
 
+import type { BucketsReport } from "../../api/reports/bucket-reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
-import type { BucketsReport } from "../../server/http/reports/bucket-reports.js";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { utf8 } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { tokenOf } from "../../util/hash.js";

@@ -4,10 +4,11 @@
  * Each command succeeds if it finds nothing to do, so the same ones serve a dropped bucket, one that the cluster file
  * keeps, and another cluster. Settings in which the bucket follows its cluster are left out, so that it goes on doing so.
  */
+
+import type { BucketReport } from "../../api/reports/bucket-reports.js";
 import { CHANGEABLE, NO_TTL } from "../../core/config/bucket-overrides.js";
 import type { Definition } from "../../server/dynamodb/tables/definition.js";
 import { creationOf } from "../../server/dynamodb/tables/description.js";
-import type { BucketReport } from "../../server/http/reports/bucket-reports.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { commandLine, say, shellWord } from "../output/terminal.js";
 

@@ -1,7 +1,7 @@
 /**
  * The refusal of an import into a dropped bucket. The node's own advice would make a bucket without the former settings.
  */
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { keyPath } from "../../util/network.js";
 import { type Cluster, failureOf } from "../connection/cluster.js";
 import type { CommandFailure } from "../exit.js";

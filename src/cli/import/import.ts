@@ -11,10 +11,10 @@
 import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { existsSync } from "node:fs";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { JsonOp, KEY64 } from "../../client/batch.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { checkBucket, countOf } from "../arguments.js";
 import { bucketSettingsIn } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";

@@ -2,7 +2,7 @@
  * The values of an export that never expire. In a bucket with a `ttl` they are written with `ttl: none`, which nodes
  * before release 0.5.0 refuse. An import that has begun would then store only a part of its file, so it asks first.
  */
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { ANSWER_TIMEOUT_MS, askJson, Cluster } from "../connection/cluster.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import type { Change, Put } from "../export/exported.js";

@@ -3,8 +3,8 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import type { ChangedIndex, IndexesReport, IndexReport } from "../../api/reports/index-reports.js";
 import { INDEX_ELEMENTS_MAX, indexFault, indexNameFault, isOnArray } from "../../core/config/index-definition.js";
-import type { ChangedIndex, IndexesReport, IndexReport } from "../../server/http/reports/index-reports.js";
 import { list } from "../../util/words.js";
 import { checkBucket } from "../arguments.js";
 import { dropQueryFor } from "../cluster-log/generations.js";

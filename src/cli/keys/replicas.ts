@@ -2,7 +2,7 @@
  * `murmur get --replicas`: what each replica of a key holds, with the timestamp and the writer of its last write. It
  * repairs nothing, so it shows replicas that differ for as long as they do.
  */
-import type { ReplicasReport, StampReport } from "../../server/http/reports/reports.js";
+import type { ReplicasReport, StampReport } from "../../api/reports/reports.js";
 import { jsonOf, problemFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { paint, print, printJson, say, shown, table } from "../output/terminal.js";

@@ -1,9 +1,10 @@
 /**
  * Finds the edits that make the layout what the cluster file describes. Weights are not in the file, so they stay.
  */
+
+import type { LayoutReport } from "../../api/reports/layout-reports.js";
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { replicationText } from "../../core/ring/ring.js";
-import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
 import { usage } from "../exit.js";
 
 export interface Edit {

@@ -2,10 +2,10 @@
  * The layout and the progress of its change, as text for people.
  */
 
+import type { LayoutReport } from "../../api/reports/layout-reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import type { Replication } from "../../core/config/cluster.js";
 import { replicationText } from "../../core/ring/ring.js";
-import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
 import { bytesText } from "../../util/words.js";
 import { visible } from "../output/one-line.js";
 import { grouped, paint, span, table } from "../output/terminal.js";

@@ -3,7 +3,7 @@
  * What is staged lies in the cluster log, so all operators see the same.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { LayoutReport, PlanReport } from "../../server/http/reports/layout-reports.js";
+import type { LayoutReport, PlanReport } from "../../api/reports/layout-reports.js";
 import { parseDurationMs } from "../../util/text.js";
 import { bytesText } from "../../util/words.js";
 import { type AskClusterLog, openClusterLog } from "../cluster-log/requests.js";

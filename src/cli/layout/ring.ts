@@ -1,7 +1,7 @@
 /**
  * `murmur ring` and `murmur owners`: which nodes store each partition, and which store a key.
  */
-import type { OwnersStatus, RingStatus } from "../../server/http/reports/reports.js";
+import type { OwnersStatus, RingStatus } from "../../api/reports/reports.js";
 import { ownersPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { askJson, type ClusterOptions, openCluster } from "../connection/cluster.js";

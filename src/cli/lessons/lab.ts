@@ -6,7 +6,7 @@
  */
 import { Agent } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ClusterStatus, HintsReport } from "../../server/http/reports/reports.js";
+import type { ClusterStatus, HintsReport } from "../../api/reports/reports.js";
 import type { Slowness } from "../../testing/fault-transport.js";
 import { startCluster, type TestCluster } from "../../testing/start-cluster.js";
 import type { Target } from "./experiments.js";

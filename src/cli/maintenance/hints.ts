@@ -6,7 +6,7 @@
  * sends another request, which then waits for newer hints too.
  */
 
-import type { HintsReport } from "../../server/http/reports/reports.js";
+import type { HintsReport } from "../../api/reports/reports.js";
 import { parseDurationMs } from "../../util/text.js";
 import { type Cluster, type ClusterOptions, jsonOf, limitFromRefusal, problemFailure } from "../connection/cluster.js";
 import { askEach, eachNode, exitCodeOfAll, reportOf, sayFailures } from "../connection/each-node.js";

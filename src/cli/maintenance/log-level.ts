@@ -1,8 +1,9 @@
 /**
  * `murmur log-level`: shows or sets what nodes log, while they run.
  */
+
+import type { LogLevelReport } from "../../api/reports/reports.js";
 import type { LogLevel } from "../../core/ports.js";
-import type { LogLevelReport } from "../../server/http/reports/reports.js";
 import { askJson, type ClusterOptions, type ClusterRequest, targetsOf } from "../connection/cluster.js";
 import { askTargets, reportOf, sayFailures, targetNamed } from "../connection/each-node.js";
 import { EXIT, type ExitCode } from "../exit.js";

@@ -2,7 +2,7 @@
  * `murmur repair`: makes every node check its records against their checksums and run anti-entropy with its peers now,
  * and waits until all are done. The nodes do the work, so it goes on after Ctrl-C.
  */
-import type { RepairReport } from "../../server/http/reports/reports.js";
+import type { RepairReport } from "../../api/reports/reports.js";
 import { sayIfUnknown } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, type NodeAnswer, reportOf, sayFailures } from "../connection/each-node.js";

@@ -6,10 +6,10 @@
  * counts the ready replicas that each partition would have left.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { LayoutReport } from "../../api/reports/layout-reports.js";
+import type { ClusterStatus, HintsReport, RingStatus } from "../../api/reports/reports.js";
 import type { Level } from "../../core/config/limits.js";
 import { planFor } from "../../core/coordinator/quorum.js";
-import type { LayoutReport } from "../../server/http/reports/layout-reports.js";
-import type { ClusterStatus, HintsReport, RingStatus } from "../../server/http/reports/reports.js";
 import { isLocalUrl } from "../../util/network.js";
 import { checkNodeIds } from "../arguments.js";
 import {

@@ -5,7 +5,7 @@
  * Each node remembers the latest lost updates among the writes that it coordinated. The
  * values are not shown: a person who may list conflicts may not be allowed to read them.
  */
-import type { ConflictsReport, StampReport } from "../../server/http/reports/reports.js";
+import type { ConflictsReport, StampReport } from "../../api/reports/reports.js";
 import { checkBucket, countOf } from "../arguments.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, exitCodeOfAll, sayFailures, silentOf } from "../connection/each-node.js";

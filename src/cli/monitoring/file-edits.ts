@@ -1,13 +1,14 @@
 /**
  * The edits of the cluster file that are not in effect, for `murmur status`.
  */
+
+import type { ClusterStatus } from "../../api/reports/reports.js";
+import type { FileSettings, SettingsReport } from "../../api/reports/settings-reports.js";
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { hasFewerCopies } from "../../core/ring/missing-copies.js";
 import { replicationText } from "../../core/ring/ring.js";
 import { fileSettingsOf, INHERITED, placeText } from "../../server/cluster-file/file-settings.js";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
-import type { FileSettings, SettingsReport } from "../../server/http/reports/settings-reports.js";
-import { type Finding, finding, named } from "../../server/http/verdict.js";
+import { type Finding, finding, named } from "../../server/survey/verdict.js";
 
 type Fields = FileSettings["general"];
 

@@ -1,9 +1,9 @@
 /**
  * What `murmur status` says of created buckets that do not follow the cluster's consistency levels and hedging.
  */
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
-import type { SettingsReport } from "../../server/http/reports/settings-reports.js";
-import { type Finding, finding, named } from "../../server/http/verdict.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
+import type { SettingsReport } from "../../api/reports/settings-reports.js";
+import { type Finding, finding, named } from "../../server/survey/verdict.js";
 import { list } from "../../util/words.js";
 
 /** `started` has the reports of those nodes that tell their settings, which releases up to 0.3.0 do not. */

@@ -4,7 +4,7 @@
  * `murmur status` differs: it shows what one node knows of the others, which may be seconds old.
  */
 
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { askJson, type ClusterOptions, targetsOf } from "../connection/cluster.js";
 import {
   askTargets,

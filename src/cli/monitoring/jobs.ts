@@ -1,8 +1,8 @@
 /**
  * `murmur jobs`: the background jobs of each node, with the pass that is under way and the last complete one.
  */
-import type { JobsReport } from "../../server/http/reports/job-reports.js";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import type { JobsReport } from "../../api/reports/job-reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { askJson, type Cluster, type ClusterOptions, jsonOf, problemFailure } from "../connection/cluster.js";
 import { eachNode, exitCodeOfAll, reportOf, sayFailures } from "../connection/each-node.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";

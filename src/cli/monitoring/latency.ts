@@ -3,7 +3,7 @@
  * and after how long it hedges. A slow replica shows as a slow column; a slow coordinator,
  * or a bad network link of it, as a slow row.
  */
-import type { LatencyReport } from "../../server/http/reports/reports.js";
+import type { LatencyReport } from "../../api/reports/reports.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, exitCodeOfAll, type NodeAnswer, reportOf, sayFailures } from "../connection/each-node.js";
 import type { ExitCode } from "../exit.js";

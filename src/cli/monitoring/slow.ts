@@ -1,7 +1,7 @@
 /**
  * `murmur slow`: the latest slow requests of all nodes. One node asks the others.
  */
-import type { SlowReport, SlowRequest } from "../../server/http/reports/slow-reports.js";
+import type { SlowReport, SlowRequest } from "../../api/reports/slow-reports.js";
 import { checkBucket, countOf } from "../arguments.js";
 import { type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";

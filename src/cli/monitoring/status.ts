@@ -3,12 +3,12 @@
  * only they know: their versions, disks, certificates, hints and settings.
  */
 
+import type { ClusterStatus, NodeStatus, RingStatus } from "../../api/reports/reports.js";
+import type { SettingsReport } from "../../api/reports/settings-reports.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import type { ClusterConfig, Replication } from "../../core/config/cluster.js";
 import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-copies.js";
-import type { ClusterStatus, NodeStatus, RingStatus } from "../../server/http/reports/reports.js";
-import type { SettingsReport } from "../../server/http/reports/settings-reports.js";
-import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/http/verdict.js";
+import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/survey/verdict.js";
 import { authority } from "../../util/network.js";
 import { durationText } from "../../util/text.js";
 import {

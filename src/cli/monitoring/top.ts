@@ -5,8 +5,8 @@
  * command adds up the rates of all nodes. A rate may be wrong by the error beside it. A key
  * that is in no node's list of hottest keys is not shown, even if its sum would be high.
  */
-import type { TopReport } from "../../server/http/reports/reports.js";
-import { sumHotKeys } from "../../server/http/survey/hot-keys.js";
+import type { TopReport } from "../../api/reports/reports.js";
+import { sumHotKeys } from "../../server/survey/hot-keys.js";
 import { countOf } from "../arguments.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { askEach, exitCodeOfAll, type NodeAnswer, sayFailures, silentOf } from "../connection/each-node.js";

@@ -2,8 +2,8 @@
  * What the nodes do, second by second, and a little traffic for them. Both run only while a page is looking.
  */
 import { randomInt } from "node:crypto";
-import type { Rates, StatsEvent } from "../../server/http/reports/events.js";
-import type { HintsReport } from "../../server/http/reports/reports.js";
+import type { Rates, StatsEvent } from "../../api/reports/events.js";
+import type { HintsReport } from "../../api/reports/reports.js";
 import { EventFollower } from "../connection/event-stream.js";
 import { EXPIRING } from "../lessons/experiments.js";
 import { pathOf, type Send } from "../lessons/requests.js";

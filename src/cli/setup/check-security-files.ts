@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { type ClusterConfig, nodeUri, tlsFilesOf } from "../../core/config/cluster.js";
 import { type ConfigMistake, mistakesAt, type Path } from "../../server/cluster-file/cluster-file.js";
-import { parseTokens } from "../../server/http/tokens.js";
+import { parseTokens } from "../../server/edge/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, expiryOf, isIssuer, readTlsFiles } from "../../server/system/tls.js";
 import type { ConfigWarning } from "../config/warnings.js";

@@ -6,7 +6,7 @@ import { createPrivateKey, type KeyObject, type X509Certificate } from "node:cry
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve, sep } from "node:path";
 import type { ClusterConfig, TlsFiles } from "../../core/config/cluster.js";
-import { hashOfToken, newToken, tokenLine } from "../../server/http/tokens.js";
+import { hashOfToken, newToken, tokenLine } from "../../server/edge/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, isIssuer, NEW_AUTHORITY, notAfterMs } from "../../server/system/tls.js";
 import { CommandFailure, EXIT } from "../exit.js";

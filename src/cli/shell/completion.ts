@@ -3,7 +3,7 @@
  */
 import type { CompleterResult } from "node:readline";
 import { type Command, Help, type Option } from "commander";
-import type { ClusterStatus } from "../../server/http/reports/reports.js";
+import type { ClusterStatus } from "../../api/reports/reports.js";
 import { askJson, Cluster } from "../connection/cluster.js";
 import { isSetting, USUAL_VALUES } from "./settings.js";
 import { wordsOf } from "./words.js";

@@ -10,7 +10,7 @@ import { join, resolve } from "node:path";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { idOf, storedTokens, type Tokens, tokensRecord } from "../../core/replica/token-table.js";
 import { clusterOf } from "../../server/data-directory.js";
-import { grantText, parseToken, type TokenRecord } from "../../server/http/tokens.js";
+import { grantText, parseToken, type TokenRecord } from "../../server/edge/tokens.js";
 import { type Backup, filesOf } from "../../server/storage/backup-folder.js";
 import { withBackup } from "../../server/storage/backup-rows.js";
 import type { RestoredStore } from "../../server/storage/restored-store.js";

@@ -3,7 +3,7 @@
  * tokens file, which needs no running cluster.
  */
 import { appendFileSync, existsSync } from "node:fs";
-import type { TokensReport } from "../../server/http/reports/reports.js";
+import type { TokensReport } from "../../api/reports/reports.js";
 import {
   type Grant,
   hashOfToken,
@@ -13,7 +13,7 @@ import {
   parseTokens,
   ROLES,
   tokenLine,
-} from "../../server/http/tokens.js";
+} from "../../server/edge/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
 import { parseDurationMs } from "../../util/text.js";
 import { askJson, type ClusterOptions, openCluster } from "../connection/cluster.js";

@@ -1,6 +1,6 @@
 /**
  * The memory that one client's read may take. The core only reports what it fetches, and gives up when it is refused.
- * The caller decides, and may send the request again: see server/http/server/read-budget.ts.
+ * The caller decides, and may send the request again: see server/edge/read-budget.ts.
  */
 
 import type { Reply } from "../rpc/messages.js";

@@ -54,7 +54,7 @@ export interface PeerQuestion {
 
 export type PeerAnswer = { readonly json: string } | { readonly missing: "down" | "silent" | "unable" };
 
-/** How nodes ask each other for reports: see server/http/survey/survey.ts. */
+/** How nodes ask each other for reports: see server/survey/survey.ts. */
 export interface PeersApi {
   /** The members of the cluster, including this node if it is one. */
   members(): readonly { readonly node: NodeId; readonly isUp: boolean }[];

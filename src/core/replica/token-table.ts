@@ -4,7 +4,7 @@
  * It is a two-phase set (Shapiro et al. 2011): a set of tokens and a set of revoked ids, and both only grow. A merge is
  * the union of both, so a revocation wins over every copy of its token, and its id can never be used again.
  *
- * A token is a line of text that this module does not interpret (server/http/tokens.ts does). So nodes also keep and pass on
+ * A token is a line of text that this module does not interpret (server/edge/tokens.ts does). So nodes also keep and pass on
  * tokens with roles that only a later version knows.
  */
 

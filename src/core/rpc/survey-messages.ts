@@ -1,5 +1,5 @@
 /**
- * The messages by which a node asks its peers for their reports (server/http/survey/survey.ts). They pass whatever the step
+ * The messages by which a node asks its peers for their reports (server/survey/survey.ts). They pass whatever the step
  * and the load, because an operator needs them most when something is wrong.
  */
 import { message } from "./declaration.js";

@@ -4,10 +4,10 @@
  */
 import { createHash } from "node:crypto";
 import { resolve } from "node:path";
+import type { FileSettings, SettingsReport } from "../../api/reports/settings-reports.js";
 import type { BucketConfig, ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../core/config/limits.js";
 import { fieldsOf } from "../../core/membership/shared-settings.js";
-import type { FileSettings, SettingsReport } from "../http/reports/settings-reports.js";
 import { declarationOf } from "./bucket-declaration.js";
 
 type Fields = FileSettings["general"];

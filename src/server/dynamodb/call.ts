@@ -1,7 +1,7 @@
 /**
  * One request of DynamoDB's API, with the roles of its token. A role names a table as it names a bucket.
  */
-import type { Edge } from "../http/server/edge.js";
+import type { Edge } from "../edge/edge.js";
 import type { HttpRequest } from "../http/server/http-call.js";
 import { DynamoError } from "./errors.js";
 import { errorOfProblem } from "./failures.js";

@@ -3,18 +3,18 @@
  * with the first request, or when the cluster has tables, whose upkeep must go on without any request.
  */
 
+import { Problem } from "../../api/problem.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
-import { Problem } from "../http/problem.js";
+import type { Access } from "../edge/access.js";
+import { watchCaller } from "../edge/caller-watch.js";
+import type { Edge } from "../edge/edge.js";
+import { catalogOf } from "../edge/table-buckets.js";
+import { TOKEN_PREFIX } from "../edge/tokens.js";
 import { bodyEncodingRefusal } from "../http/routes/write-key.js";
-import type { Access } from "../http/server/access.js";
 import { expectedBytes, readBody } from "../http/server/body.js";
-import { watchCaller } from "../http/server/caller-watch.js";
-import type { Edge } from "../http/server/edge.js";
 import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
 import { refuse } from "../http/server/responses.js";
-import type { Survey } from "../http/survey/survey.js";
-import { catalogOf } from "../http/table-buckets.js";
-import { TOKEN_PREFIX } from "../http/tokens.js";
+import type { Survey } from "../survey/survey.js";
 import { LateFile } from "../system/late-file.js";
 import type { Service } from "./service.js";
 import { BODY_BYTES_MAX, credentialOf, targetOf } from "./wire.js";

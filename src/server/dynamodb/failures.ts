@@ -1,8 +1,9 @@
 /**
  * The node's own failures and refusals, as errors of DynamoDB's API.
  */
+
+import { type Problem, problemOf } from "../../api/problem.js";
 import type { Failure } from "../../core/coordinator/coordinator.js";
-import { type Problem, problemOf } from "../http/problem.js";
 import { DynamoError } from "./errors.js";
 import { wireErrorOf } from "./wire.js";
 

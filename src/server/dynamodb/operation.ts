@@ -1,7 +1,7 @@
 /**
  * What an operation of DynamoDB's API is, and what it gets.
  */
-import type { Edge } from "../http/server/edge.js";
+import type { Edge } from "../edge/edge.js";
 import type { Table } from "./tables/table.js";
 
 /** The JSON object of a request, which nothing has checked yet. */

@@ -3,10 +3,10 @@
  */
 
 import { asBuffer, textOf } from "../../util/bytes.js";
-import type { Edge } from "../http/server/edge.js";
+import type { Edge } from "../edge/edge.js";
 import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
 import { sendTogether } from "../http/server/responses.js";
-import type { Survey } from "../http/survey/survey.js";
+import type { Survey } from "../survey/survey.js";
 import { RequestCall } from "./call.js";
 import { DynamoError, malformed } from "./errors.js";
 import { itemOperations } from "./items/operations.js";

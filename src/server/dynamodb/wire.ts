@@ -5,7 +5,7 @@
 import { randomUUID } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { crc32 } from "node:zlib";
-import type { Problem, ProblemCode } from "../http/problem.js";
+import type { Problem, ProblemCode } from "../../api/problem.js";
 
 const TARGET = "x-amz-target";
 const API = "DynamoDB_20120810.";

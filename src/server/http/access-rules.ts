@@ -6,8 +6,8 @@
  */
 
 import { hasKeysInBody, isInsideBucket, splitTarget } from "./address.js";
-import { BUCKET_NAME } from "./layout/parameters.js";
 import { ROUTES } from "./routes/admin.js";
+import { BUCKET_NAME } from "./routes/layout-parameters.js";
 import { parametersOf, patternOf, type RequiredRole, type Route } from "./routes/route.js";
 
 const DATA = "/v1/buckets/";

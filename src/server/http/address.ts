@@ -9,9 +9,9 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { badRequest, Problem } from "../../api/problem.js";
 import { newBytes, textOf } from "../../util/bytes.js";
 import { unmarkedBytes } from "../../util/redis-keys.js";
-import { badRequest, Problem } from "./problem.js";
 
 const PERCENT = 0x25;
 const PLUS = 0x2b;

@@ -2,7 +2,7 @@
  * The header `Murmur-Clock`, which corrects a client's copy of the cluster's clock (client/cluster-clock.ts).
  */
 import type { Attempt } from "../../core/coordinator/repeated-write.js";
-import type { Edge } from "./server/edge.js";
+import type { Edge } from "../edge/edge.js";
 
 const NO_HEADER: readonly string[] = [];
 

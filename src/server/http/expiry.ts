@@ -4,13 +4,14 @@
  * Such a write names the version that it replaces, and the expiry of a version never changes. So the node reads the key,
  * and makes an ordinary put with that expiry. If it has read a later version, the condition of that put fails.
  */
+
+import { badRequest, type Problem } from "../../api/problem.js";
 import type { TransactionKey } from "../../core/agreement/transactions/transaction-api.js";
 import type { Failed, WriteRequest } from "../../core/coordinator/coordinator.js";
 import { dueAtMs } from "../../core/crdt/agreed-expiry.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
-import { badRequest, type Problem } from "./problem.js";
-import type { Edge } from "./server/edge.js";
+import type { Edge } from "../edge/edge.js";
 
 /** When the last of these values expires. Undefined if one of them never does, or if there is none. */
 export function lastExpiryMs(contents: readonly Content[]): number | undefined {

@@ -5,13 +5,13 @@
  * elsewhere: its client must not believe that it is conditional when it is not.
  */
 import type { IncomingHttpHeaders } from "node:http";
+import { badRequest, Problem } from "../../api/problem.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import { type ContextKey, decodeContextToken, isContextOf, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { Stamp } from "../../core/crdt/stamp.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
 import { bareVersion } from "../../util/etag.js";
 import { base64urlDecoded } from "./address.js";
-import { badRequest, Problem } from "./problem.js";
 
 /** The status that a read has in place of 200: 304 or 412; undefined if its preconditions hold. */
 export function unmetStatus(headers: IncomingHttpHeaders, etag: string): 304 | 412 | undefined {

@@ -4,6 +4,8 @@
  * An unknown parameter is refused by name: a misspelt `timeout` that is silently ignored would be found in production,
  * at night.
  */
+
+import { badRequest, limitProblem, Problem } from "../../api/problem.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import type { BucketConfig, Hedge, Replication } from "../../core/config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../../core/config/hedge-policy.js";
@@ -14,7 +16,6 @@ import { nearestName, parseDurationMs } from "../../util/text.js";
 import { decodedQueryText, keyMistake } from "./address.js";
 import { type CollectionPart, withPart } from "./collection-parts.js";
 import { ONLY_AGREED } from "./preconditions.js";
-import { badRequest, limitProblem, Problem } from "./problem.js";
 
 function isOfRange(operation: string): boolean {
   return operation === "range" || operation === "range-delete";

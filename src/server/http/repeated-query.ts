@@ -1,9 +1,10 @@
 /**
  * A client sends the same parameters with request after request, so the routes of single keys parse them once.
  */
+
+import type { Problem } from "../../api/problem.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
-import type { Problem } from "./problem.js";
 import { type KeyQuery, type Operation, parseQuery } from "./query.js";
 
 type Parsed = Readonly<KeyQuery> | Problem;

@@ -12,11 +12,11 @@
 import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../util/bytes.js";
+import type { Edge } from "../edge/edge.js";
 import type { Address } from "./address.js";
 import { expiryText, lastExpiryMs } from "./expiry.js";
 import { contentTypeToSend, prefers } from "./headers.js";
 import { JSON_TYPE } from "./operations.js";
-import type { Edge } from "./server/edge.js";
 
 export interface SiblingsBody {
   readonly contentType: string;

@@ -14,9 +14,9 @@ import { NO_VERSION } from "../../core/crdt/agreed.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
-import type { Edge } from "../http/server/edge.js";
-import type { Claim } from "../http/server/read-budget.js";
-import { retryConflicts } from "../queues/conflict-retries.js";
+import type { Edge } from "../edge/edge.js";
+import { retryConflicts } from "../edge/queues/conflict-retries.js";
+import type { Claim } from "../edge/read-budget.js";
 import { type Step, withReplyLimit } from "./command.js";
 import type { DeferredReply, Draft } from "./draft.js";
 import {

@@ -3,8 +3,8 @@
  */
 
 import type { Limits } from "../../core/config/limits.js";
-import { type Account, Claim } from "../http/server/read-budget.js";
-import { type GroupMember, WaitingGroup } from "../queues/waiting-group.js";
+import { type GroupMember, WaitingGroup } from "../edge/queues/waiting-group.js";
+import { type Account, Claim } from "../edge/read-budget.js";
 import { type AtomicChange, type AtomicChanges, keysOfAll } from "./atomic-changes.js";
 import { FailureRefusal } from "./node-requests.js";
 import { Refusal, type Reply } from "./reply.js";

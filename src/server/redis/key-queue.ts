@@ -5,8 +5,8 @@
 
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
-import type { Account } from "../http/server/read-budget.js";
-import { KeyQueues } from "../queues/key-queues.js";
+import { KeyQueues } from "../edge/queues/key-queues.js";
+import type { Account } from "../edge/read-budget.js";
 import { type AtomicChanges, keysOf, mayWrite } from "./atomic-changes.js";
 import { ChangeGroup, type QueuedChange, WAITED_TOO_LONG } from "./change-group.js";
 import { hasScript, type Job, type KeyChanges } from "./key-changes.js";

@@ -15,7 +15,7 @@ import { entryNameOf } from "../../core/crdt/encoding.js";
 import { bytesOfText } from "../../core/crdt/redis-value.js";
 import { bytesToMapKey, textOf } from "../../util/bytes.js";
 import { DATABASES, parseStoredName, storedName } from "../../util/redis-keys.js";
-import type { Edge } from "../http/server/edge.js";
+import type { Edge } from "../edge/edge.js";
 import { integer } from "./arguments.js";
 import type { KeyUse } from "./command.js";
 import { Refusal, refusalWith, UNSUPPORTED, unsupported } from "./reply.js";

@@ -4,8 +4,8 @@
 import type { BucketConfig } from "../../core/config/cluster.js";
 import { LEVEL_NAMES, type Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
+import type { Edge } from "../edge/edge.js";
 import { ownersCount } from "../http/query.js";
-import type { Edge } from "../http/server/edge.js";
 import { quoted, Refusal } from "./reply.js";
 
 /** The consistency levels that a client has chosen. Where one is undefined, the bucket's default applies. */

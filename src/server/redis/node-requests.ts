@@ -23,11 +23,11 @@ import type {
 import type { ListOutcome, ListPosition } from "../../core/coordinator/list.js";
 import { entryNameOf } from "../../core/crdt/encoding.js";
 import type { View } from "../../core/crdt/lattice.js";
+import { noRoom, sizeOfRead, sizeOfViews } from "../edge/budgeted-reads.js";
+import type { Edge } from "../edge/edge.js";
+import type { ConflictErrors } from "../edge/queues/conflict-retries.js";
+import { Claim, type FetchPlan } from "../edge/read-budget.js";
 import { resultOf } from "../http/routes/read-key.js";
-import { noRoom, sizeOfRead, sizeOfViews } from "../http/server/budgeted-reads.js";
-import type { Edge } from "../http/server/edge.js";
-import { Claim, type FetchPlan } from "../http/server/read-budget.js";
-import type { ConflictErrors } from "../queues/conflict-retries.js";
 import type { Target } from "./keyspace.js";
 import { Refusal, UNSUPPORTED } from "./reply.js";
 import { roomWaitMs } from "./reply-room.js";

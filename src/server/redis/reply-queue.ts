@@ -7,8 +7,8 @@
  * points to them, until there is room for its copy.
  */
 import type { Socket } from "node:net";
-import type { Edge } from "../http/server/edge.js";
-import type { Account, PipelinedClient } from "../http/server/read-budget.js";
+import type { Edge } from "../edge/edge.js";
+import type { Account, PipelinedClient } from "../edge/read-budget.js";
 import type { Statistics } from "./statistics.js";
 
 /** The most commands of one connection whose replies have not been sent. Further commands wait in the socket. */

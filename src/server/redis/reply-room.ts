@@ -1,9 +1,9 @@
 /**
- * How Redis' commands pay for their replies from the budget of reads (server/http/server/read-budget.ts).
+ * How Redis' commands pay for their replies from the budget of reads (server/edge/read-budget.ts).
  */
 
 import type { Limits } from "../../core/config/limits.js";
-import { type Account, Claim, NO_ROOM } from "../http/server/read-budget.js";
+import { type Account, Claim, NO_ROOM } from "../edge/read-budget.js";
 import type { DeferredReply } from "./draft.js";
 import { itemsIn, JobRefusal, type Reply, sizeOf } from "./reply.js";
 

@@ -5,9 +5,9 @@
 import type { Socket } from "node:net";
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
+import type { Edge } from "../edge/edge.js";
+import { type Account, Claim } from "../edge/read-budget.js";
 import type { RequiredRole } from "../http/routes/route.js";
-import type { Edge } from "../http/server/edge.js";
-import { type Account, Claim } from "../http/server/read-budget.js";
 import { type AtomicChange, type AtomicChanges, keysOf, mayWrite, TOO_LARGE, type Watched } from "./atomic-changes.js";
 import { RefusedChoices } from "./choices.js";
 import {

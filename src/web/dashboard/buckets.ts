@@ -1,8 +1,8 @@
 /**
  * The screen of buckets. The one thing to know of each is what becomes of two writes at once.
  */
-import type { BucketReport, BucketsReport, SettingReport } from "#built/server/http/reports/bucket-reports.js";
-import type { ClusterStatus } from "#built/server/http/reports/reports.js";
+import type { BucketReport, BucketsReport, SettingReport } from "#built/api/reports/bucket-reports.js";
+import type { ClusterStatus } from "#built/api/reports/reports.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { Head, linkTo } from "../parts/shell.js";

@@ -3,7 +3,7 @@
  *
  * Keys are spread by their hash, so the place of a partition says nothing. The worst come first: their share is an area.
  */
-import type { ClusterStatus, RingStatus } from "#built/server/http/reports/reports.js";
+import type { ClusterStatus, RingStatus } from "#built/api/reports/reports.js";
 import { h, html, useMemo, useState, type VNode } from "../lib/preact.js";
 import { Choice } from "../parts/controls.js";
 import { useNarrow } from "../parts/hooks.js";

@@ -2,7 +2,7 @@
  * The first words of the dashboard. The node decides what is wrong, as for `murmur status`; here the worst finding gets
  * a title that can be read from across a room.
  */
-import type { Overview } from "#built/server/http/reports/survey-reports.js";
+import type { Overview } from "#built/api/reports/survey-reports.js";
 import { counted, duration, list, ms } from "../parts/words.js";
 import type { Live } from "./live.js";
 import { type NodeView, sumOf, typicalMs } from "./node-views.js";

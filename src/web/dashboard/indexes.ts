@@ -1,8 +1,8 @@
 /**
  * Secondary indexes: their table on the screen of buckets, and the screen that queries one.
  */
-import type { IndexesReport, IndexReport } from "#built/server/http/reports/index-reports.js";
-import type { ClusterStatus } from "#built/server/http/reports/reports.js";
+import type { IndexesReport, IndexReport } from "#built/api/reports/index-reports.js";
+import type { ClusterStatus } from "#built/api/reports/reports.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { parametersOfTyped, type TypedQuery, wordThatIsNoText } from "../parts/field-words.js";

@@ -2,8 +2,8 @@
  * One key: its value, what each owner holds, and the trace of the read. Looking at it repairs nothing, so that a
  * difference between the owners stays to be seen.
  */
-import type { ReplicasReport } from "#built/server/http/reports/reports.js";
-import type { Overview } from "#built/server/http/reports/survey-reports.js";
+import type { ReplicasReport } from "#built/api/reports/reports.js";
+import type { Overview } from "#built/api/reports/survey-reports.js";
 import { type ComponentChildren, h, html, useState, type VNode } from "../lib/preact.js";
 import { Choice, Command } from "../parts/controls.js";
 import { Section } from "../parts/shell.js";

@@ -1,7 +1,7 @@
 /**
  * The screen of keys: a field to look one up, and what its address names: buckets, keys, the cells of a row, or a key.
  */
-import type { Overview } from "#built/server/http/reports/survey-reports.js";
+import type { Overview } from "#built/api/reports/survey-reports.js";
 import { type ComponentChildren, h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { useHistoryState } from "../parts/hooks.js";
 import { linkTo, Section } from "../parts/shell.js";

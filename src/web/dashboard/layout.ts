@@ -2,7 +2,7 @@
  * The screen of the layout: the change that is under way, the one that is staged, the members, and what was done.
  * It changes nothing itself, and names the commands that do.
  */
-import type { ClusterLogReport, LayoutReport, PlanReport } from "#built/server/http/reports/layout-reports.js";
+import type { ClusterLogReport, LayoutReport, PlanReport } from "#built/api/reports/layout-reports.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { State } from "../parts/marks.js";

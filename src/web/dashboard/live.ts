@@ -1,8 +1,8 @@
 /**
  * The state of the cluster, second by second, from the stream of the node that the page came from.
  */
-import type { ClusterStatus } from "#built/server/http/reports/reports.js";
-import type { Overview, Second } from "#built/server/http/reports/survey-reports.js";
+import type { ClusterStatus } from "#built/api/reports/reports.js";
+import type { Overview, Second } from "#built/api/reports/survey-reports.js";
 import { useEffect, useState } from "../lib/preact.js";
 import { EventParser } from "../parts/events.js";
 import { ask, Refusal, refusalOf, send } from "./api.js";

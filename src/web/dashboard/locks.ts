@@ -1,7 +1,7 @@
 /**
  * The screen of locks. A lock is a key of an agreed bucket with `{ holder, ttlMs }`, so they are found by listing.
  */
-import type { Overview } from "#built/server/http/reports/survey-reports.js";
+import type { Overview } from "#built/api/reports/survey-reports.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { useHistoryState } from "../parts/hooks.js";

@@ -1,7 +1,7 @@
 /**
  * The screen of lost updates: values of registers that were replaced by a write which had not read them.
  */
-import type { ClusterConflicts, Overview } from "#built/server/http/reports/survey-reports.js";
+import type { ClusterConflicts, Overview } from "#built/api/reports/survey-reports.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { Head, linkTo } from "../parts/shell.js";

@@ -1,7 +1,7 @@
 /**
  * The dashboard, which every node serves at `/`.
  */
-import type { ClusterStatus } from "#built/server/http/reports/reports.js";
+import type { ClusterStatus } from "#built/api/reports/reports.js";
 import { h, html, render, useMemo, useState, type VNode } from "../lib/preact.js";
 import { Head, remembered, type Screen, Shell } from "../parts/shell.js";
 import { hasToken, setToken } from "./api.js";

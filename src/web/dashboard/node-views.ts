@@ -1,8 +1,8 @@
 /**
  * All that is known of each node, put together from the overview.
  */
-import type { NodeStatus } from "#built/server/http/reports/reports.js";
-import type { Missing, Second, Vitals } from "#built/server/http/reports/survey-reports.js";
+import type { NodeStatus } from "#built/api/reports/reports.js";
+import type { Missing, Second, Vitals } from "#built/api/reports/survey-reports.js";
 import type { NodeState } from "../parts/marks.js";
 import type { Beat } from "../parts/wave.js";
 import { type Live, SECONDS_SHOWN } from "./live.js";

@@ -1,7 +1,7 @@
 /**
  * The first screen: whether all is well, and what the nodes have done in the last minutes.
  */
-import type { ClusterConflicts, ClusterTop } from "#built/server/http/reports/survey-reports.js";
+import type { ClusterConflicts, ClusterTop } from "#built/api/reports/survey-reports.js";
 import { h, html, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { linkTo, Section } from "../parts/shell.js";

@@ -1,8 +1,8 @@
 /**
  * The screen of slow requests, with the replicas that each has waited for.
  */
-import type { SlowReport, SlowRequest } from "#built/server/http/reports/slow-reports.js";
-import type { Overview } from "#built/server/http/reports/survey-reports.js";
+import type { SlowReport, SlowRequest } from "#built/api/reports/slow-reports.js";
+import type { Overview } from "#built/api/reports/survey-reports.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { Head, linkTo } from "../parts/shell.js";

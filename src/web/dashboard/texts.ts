@@ -1,7 +1,7 @@
 /**
  * Texts that several screens show: sentences of nodes, names of keys, and what is not known.
  */
-import type { Missing } from "#built/server/http/reports/survey-reports.js";
+import type { Missing } from "#built/api/reports/survey-reports.js";
 import { type ComponentChildren, html, type VNode } from "../lib/preact.js";
 import { asTyped } from "../parts/command-name.js";
 import { linkTo } from "../parts/shell.js";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
 import { BUILT_TYPES, CELL_TYPES } from "../../../src/core/crdt/registry.js";
 import { mistakeLine, parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
-import { hashOfToken, newToken } from "../../../src/server/http/tokens.js";
+import { hashOfToken, newToken } from "../../../src/server/edge/tokens.js";
 import { type RunningNode, type StartOutcome, startNode } from "../../../src/server/start.js";
 
 /** A cluster file, or a part of it. */

@@ -6,7 +6,7 @@ import { crc32 } from "node:zlib";
 import { Retries } from "../../../src/server/dynamodb/retries.js";
 import { scopeOf } from "../../../src/server/dynamodb/slow-scope.js";
 import type { TableCache } from "../../../src/server/dynamodb/tables/cache.js";
-import { Admission } from "../../../src/server/http/server/admission.js";
+import { Admission } from "../../../src/server/edge/admission.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
 import { callsIn } from "../../cli/shell-calls.js";

@@ -18,10 +18,10 @@ import { isSettled, localState, unlessRefused } from "../../../src/server/dynamo
 import { CREATE_TABLE } from "../../../src/server/dynamodb/tables/requests.js";
 import { Sizes } from "../../../src/server/dynamodb/tables/sizes.js";
 import { Upkeep } from "../../../src/server/dynamodb/tables/upkeep.js";
-import { decide } from "../../../src/server/http/layout/deciding.js";
-import type { ReportSource } from "../../../src/server/http/reports/report-source.js";
-import { Edge, type ReadableMeter } from "../../../src/server/http/server/edge.js";
+import { Edge, type ReadableMeter } from "../../../src/server/edge/edge.js";
+import type { ReportSource } from "../../../src/server/edge/report-source.js";
 import type { HttpRequest } from "../../../src/server/http/server/http-call.js";
+import { decide } from "../../../src/server/layout/deciding.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { Deadline } from "../../eventually.js";

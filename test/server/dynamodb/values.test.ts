@@ -19,7 +19,7 @@ import { checkedItem, checkedValue } from "../../../src/server/dynamodb/values/c
 import { areEqual, compareValues } from "../../../src/server/dynamodb/values/compare.js";
 import { calculate, compareNumbers, normalNumber } from "../../../src/server/dynamodb/values/number.js";
 import { itemBytes, valueBytes } from "../../../src/server/dynamodb/values/size.js";
-import { TimeSlices } from "../../../src/server/queues/time-slices.js";
+import { TimeSlices } from "../../../src/server/edge/queues/time-slices.js";
 import "../../seed.js";
 
 const NINES = "9".repeat(38);

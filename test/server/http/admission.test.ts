@@ -11,7 +11,7 @@ import {
   Refusals,
   type RequestKind,
   requestKindOf,
-} from "../../../src/server/http/server/admission.js";
+} from "../../../src/server/edge/admission.js";
 import { eventually } from "../../eventually.js";
 import { startEdge } from "./harness.js";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BucketConfig } from "../../../src/core/config/cluster.js";
-import { BucketMetrics } from "../../../src/server/http/server/bucket-metrics.js";
+import { BucketMetrics } from "../../../src/server/edge/bucket-metrics.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { configOf, startEdge } from "./harness.js";
 

@@ -1,8 +1,8 @@
 /** The queue of a node's changes of the cluster. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ChangeQueue } from "../../../src/server/http/layout/change-queue.js";
-import { Problem } from "../../../src/server/http/problem.js";
+import { Problem } from "../../../src/api/problem.js";
+import { ChangeQueue } from "../../../src/server/layout/change-queue.js";
 
 test("a lost majority answers the changes that wait, and neither that nor an error holds up later ones", async () => {
   const queue = new ChangeQueue();

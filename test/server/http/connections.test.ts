@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { mock, test } from "node:test";
-import { FailureLog } from "../../../src/server/http/server/failure-log.js";
+import { FailureLog } from "../../../src/server/edge/failure-log.js";
 import { eventually } from "../../eventually.js";
 import { bodyOf, startEdge, type TestEdge } from "./harness.js";
 

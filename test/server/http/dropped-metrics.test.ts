@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { BucketMetrics } from "../../../src/server/http/server/bucket-metrics.js";
+import { BucketMetrics } from "../../../src/server/edge/bucket-metrics.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { configOf } from "./harness.js";
 

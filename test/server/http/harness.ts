@@ -4,6 +4,14 @@
  */
 import { request as httpRequest, type IncomingHttpHeaders } from "node:http";
 import { connect } from "node:net";
+import type {
+  ClusterStatus,
+  ConflictsReport,
+  LatencyReport,
+  OwnersStatus,
+  RingStatus,
+  TopReport,
+} from "../../../src/api/reports/reports.js";
 import type { Features } from "../../../src/core/config/bucket-features.js";
 import {
   type BucketConfig,
@@ -33,19 +41,11 @@ import type { Log } from "../../../src/core/ports.js";
 import type { RepairOrder, RepairStatus } from "../../../src/core/repair/repair.js";
 import type { LossSummary } from "../../../src/core/replica/lost-data.js";
 import { fileSettingsOf } from "../../../src/server/cluster-file/file-settings.js";
-import type { ReportSource } from "../../../src/server/http/reports/report-source.js";
-import type {
-  ClusterStatus,
-  ConflictsReport,
-  LatencyReport,
-  OwnersStatus,
-  RingStatus,
-  TopReport,
-} from "../../../src/server/http/reports/reports.js";
-import { Access } from "../../../src/server/http/server/access.js";
+import { Access } from "../../../src/server/edge/access.js";
+import type { ReportSource } from "../../../src/server/edge/report-source.js";
+import { parseTokens } from "../../../src/server/edge/tokens.js";
 import { createHttpServer, type HttpServer } from "../../../src/server/http/server/server.js";
 import type { Mergers } from "../../../src/server/http/sibling-answers.js";
-import { parseTokens } from "../../../src/server/http/tokens.js";
 import type { Certificate } from "../../../src/server/system/certificate.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { failureBeforeSending, type ReadOutcome, type ReadRequest } from "../../../src/core/coordinator/coordinator.js";
+import type { Edge } from "../../../src/server/edge/edge.js";
 import { keepExpiries } from "../../../src/server/http/expiry.js";
-import type { Edge } from "../../../src/server/http/server/edge.js";
 import { mergeSiblings } from "../../../src/server/http/sibling-answers.js";
 
 const ADDRESS = { bucket: "codes", key: new Uint8Array(1) };

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import fc from "fast-check";
+import { PROBLEMS } from "../../../src/api/problem.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { PROBLEMS } from "../../../src/server/http/problem.js";
 import { type Operation, PARAMETERS } from "../../../src/server/http/query.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { Described, type Description } from "./described.js";

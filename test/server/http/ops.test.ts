@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import fc from "fast-check";
+import { Problem } from "../../../src/api/problem.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import type { EditMap, Op } from "../../../src/core/crdt/operation.js";
 import { catchRefusal, opOf, type PostKind } from "../../../src/server/http/operations.js";
-import { Problem } from "../../../src/server/http/problem.js";
 import { parseSentJson } from "../../../src/util/sent-json.js";
 import { ACTOR, type Answer, NOW_MS, type Sent, startEdge, type TestEdge } from "./harness.js";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
-import { SiblingWarnings } from "../../../src/server/http/server/edge.js";
+import { SiblingWarnings } from "../../../src/server/edge/edge.js";
 import { ACTOR, startEdge } from "./harness.js";
 
 const view = (siblings: number) => ({

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { type TestContext, test } from "node:test";
+import type { SlowReport, SlowRequest } from "../../../src/api/reports/slow-reports.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import type { SlowReport, SlowRequest } from "../../../src/server/http/reports/slow-reports.js";
-import { SLOW_REQUESTS_MAX, SlowLog } from "../../../src/server/http/slow/slow-log.js";
-import { hashOfToken, newToken, type Role, tokenLine } from "../../../src/server/http/tokens.js";
+import { SLOW_REQUESTS_MAX, SlowLog } from "../../../src/server/edge/slow-log.js";
+import { hashOfToken, newToken, type Role, tokenLine } from "../../../src/server/edge/tokens.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { murmur } from "../../cli/harness.js";
 import { eventually } from "../../eventually.js";

@@ -1,10 +1,10 @@
 /** Reports about all nodes through one, and the files of the dashboard. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import type { ClusterConflicts, ClusterTop, Overview } from "../../../src/api/reports/survey-reports.js";
 import type { PeerAnswer } from "../../../src/core/node/node-api.js";
-import type { ClusterConflicts, ClusterTop, Overview } from "../../../src/server/http/reports/survey-reports.js";
-import type { Edge } from "../../../src/server/http/server/edge.js";
-import { History } from "../../../src/server/http/survey/history.js";
+import type { Edge } from "../../../src/server/edge/edge.js";
+import { History } from "../../../src/server/survey/history.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { EventListener } from "./event-listener.js";
 import { startEdge, type TestEdge } from "./harness.js";

@@ -1,7 +1,7 @@
 /** Which waiting changes of several keys share a transaction, and which are refused. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Claim, ReadBudget } from "../../../src/server/http/server/read-budget.js";
+import { Claim, ReadBudget } from "../../../src/server/edge/read-budget.js";
 import type { Step } from "../../../src/server/redis/command.js";
 import type { KeyChanges } from "../../../src/server/redis/key-changes.js";
 import { KeyQueue } from "../../../src/server/redis/key-queue.js";

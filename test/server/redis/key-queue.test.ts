@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Claim, ReadBudget } from "../../../src/server/http/server/read-budget.js";
+import { Claim, ReadBudget } from "../../../src/server/edge/read-budget.js";
 import type { Job, KeyChanges } from "../../../src/server/redis/key-changes.js";
 import { KeyQueue } from "../../../src/server/redis/key-queue.js";
 import type { Target } from "../../../src/server/redis/keyspace.js";

@@ -6,7 +6,7 @@ import { rankingOf } from "../../../src/core/crdt/redis-entries.js";
 import { countInRange, inRange, type Range } from "../../../src/core/crdt/redis-range.js";
 import { byScore, type Scored } from "../../../src/core/crdt/redis-ranking.js";
 import { type Collection, jsonOf, VALUE_JSON, type Value, valueIn } from "../../../src/core/crdt/redis-value.js";
-import { TimeSlices } from "../../../src/server/queues/time-slices.js";
+import { TimeSlices } from "../../../src/server/edge/queues/time-slices.js";
 import { editedJsonOf, lazyValueIn } from "../../../src/server/redis/json-entries.js";
 import { SEED } from "../../seed.js";
 import { nodeFor } from "./harness.js";

@@ -1,7 +1,7 @@
 /**
  * The lesson about "the last write wins" with clocks that differ.
  */
-import type { ConflictsReport } from "../../../server/http/reports/reports.js";
+import type { ConflictsReport } from "../../../api/reports/reports.js";
 import { expect, type Lesson } from "../lesson.js";
 
 const AHEAD_SECONDS = 5;

@@ -1,8 +1,8 @@
 /**
  * The lesson about the cluster log and the election of its leader.
  */
-import type { ClusterLogReport } from "../../../server/http/reports/layout-reports.js";
-import type { ClusterStatus } from "../../../server/http/reports/reports.js";
+import type { ClusterLogReport } from "../../../api/reports/layout-reports.js";
+import type { ClusterStatus } from "../../../api/reports/reports.js";
 import { list, ms } from "../../../util/words.js";
 import type { Lab } from "../lab.js";
 import type { Lesson, Step } from "../lesson.js";

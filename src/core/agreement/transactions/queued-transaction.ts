@@ -120,7 +120,7 @@ export class QueuedTransaction {
   private refuse(failed: readonly FailedItem[]): void {
     this.parts.meter.count("murmur_transaction_conflicts_total", { outcome: "refused" });
     const refusal = refusalWith(failed) as Failed;
-    // Who finds a name taken does not try again, and other protocols have turns of their own (server/queues/key-turns.ts).
+    // Who finds a name taken does not try again, and other protocols have turns of their own (server/edge/queues/key-turns.ts).
     const mayRunAgain = ({ wanted }: Item) => this.call.caller !== undefined || wanted.condition.kind === "versions";
     const lost = this.items.filter(
       (item) => (isAmong(failed, item) || this.outdated.includes(item)) && mayRunAgain(item),

@@ -16,9 +16,9 @@ import type { Failed, ReadOutcome, ReadRequest, WriteOutcome } from "../../../co
 import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { asBuffer } from "../../../util/bytes.js";
+import type { Edge } from "../../edge/edge.js";
+import { TimeSlices } from "../../edge/queues/time-slices.js";
 import { resultOf } from "../../http/routes/read-key.js";
-import type { Edge } from "../../http/server/edge.js";
-import { TimeSlices } from "../../queues/time-slices.js";
 import { DynamoError } from "../errors.js";
 import type { Item } from "../values/value.js";
 import { NodeFailure, throttled } from "./failures.js";

@@ -4,7 +4,7 @@
  *   a write   is an action (actions.ts), which changes.ts queues, evaluates and stores
  *   a page    is a selection (selection.ts), which page.ts fills from one of sources.ts
  */
-import type { Edge } from "../../http/server/edge.js";
+import type { Edge } from "../../edge/edge.js";
 import type { Operations } from "../operation.js";
 import { batchGetItem, batchWriteItem } from "./batches.js";
 import { Cells } from "./cells.js";

@@ -4,8 +4,8 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { View } from "../../../core/crdt/lattice.js";
-import type { Edge } from "../../http/server/edge.js";
-import { Claim } from "../../http/server/read-budget.js";
+import type { Edge } from "../../edge/edge.js";
+import { Claim } from "../../edge/read-budget.js";
 import { holds } from "../expressions/condition.js";
 import { project } from "../expressions/projection.js";
 import { itemBytes } from "../values/size.js";

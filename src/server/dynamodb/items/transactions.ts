@@ -2,7 +2,7 @@
  * TransactGetItems and TransactWriteItems.
  */
 import { TRANSACTION_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
-import type { TimeSlices } from "../../queues/time-slices.js";
+import type { TimeSlices } from "../../edge/queues/time-slices.js";
 import { DynamoError, invalid } from "../errors.js";
 import { CONDITION_MEMBERS, PROJECTION_MEMBERS, UPDATE_MEMBERS } from "../expressions/parameters.js";
 import { project } from "../expressions/projection.js";

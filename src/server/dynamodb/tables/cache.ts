@@ -4,7 +4,7 @@
  * Whatever matters to those requests changes the step of the topology, after the definition was written. So a definition
  * that matches the cluster log is kept until the step changes. The absence of a table is never kept.
  */
-import type { Edge } from "../../http/server/edge.js";
+import type { Edge } from "../../edge/edge.js";
 import { Catalog } from "./catalog.js";
 import type { Definition } from "./definition.js";
 import { Lifecycle } from "./lifecycle.js";

@@ -8,7 +8,7 @@ import { NO_VERSION } from "../../../core/crdt/agreed.js";
 import { EMPTY_CONTEXT, lastStampOf } from "../../../core/crdt/causal-context.js";
 import type { FindOutcome } from "../../../core/indexes/find.js";
 import { orderedText } from "../../../core/indexes/ordered-text.js";
-import type { Edge } from "../../http/server/edge.js";
+import type { Edge } from "../../edge/edge.js";
 import { succeeded } from "./catalog.js";
 
 const PAGE_ITEMS = 100;

@@ -6,11 +6,11 @@
  * died is finished by the next request for that table, or by the upkeep.
  */
 import { type Command, refusalOf } from "../../../core/cluster-log/state.js";
-import type { ClusterView } from "../../http/layout/cluster-view.js";
-import { conflict, decideForAll, localViewOf } from "../../http/layout/deciding.js";
+import { type CallerWatch, mayBeLate } from "../../edge/caller-watch.js";
+import type { Edge } from "../../edge/edge.js";
 import { generationOf } from "../../http/routes/generations.js";
-import { type CallerWatch, mayBeLate } from "../../http/server/caller-watch.js";
-import type { Edge } from "../../http/server/edge.js";
+import type { ClusterView } from "../../layout/cluster-view.js";
+import { conflict, decideForAll, localViewOf } from "../../layout/deciding.js";
 import { DynamoError, invalid } from "../errors.js";
 import { Catalog, type Entry } from "./catalog.js";
 import type { Definition } from "./definition.js";

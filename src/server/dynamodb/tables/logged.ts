@@ -1,14 +1,15 @@
 /**
  * What the cluster log holds of a table: its bucket and the bucket's indexes.
  */
+
+import { Problem } from "../../../api/problem.js";
 import type { FeatureChange } from "../../../core/cluster-log/alter.js";
 import type { ClusterState, Command } from "../../../core/cluster-log/state.js";
 import type { TableMark } from "../../../core/config/cluster.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
-import { type ClusterView, settingsOf } from "../../http/layout/cluster-view.js";
-import { clusterLogOf } from "../../http/layout/deciding.js";
-import { Problem } from "../../http/problem.js";
-import type { Edge } from "../../http/server/edge.js";
+import type { Edge } from "../../edge/edge.js";
+import { type ClusterView, settingsOf } from "../../layout/cluster-view.js";
+import { clusterLogOf } from "../../layout/deciding.js";
 import { invalid } from "../errors.js";
 import { errorOfProblem } from "../failures.js";
 import { indexFieldsOf } from "../items/index-fields.js";

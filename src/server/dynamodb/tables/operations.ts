@@ -3,8 +3,8 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { operatorOf } from "../../http/layout/deciding.js";
-import type { Survey } from "../../http/survey/survey.js";
+import { operatorOf } from "../../layout/deciding.js";
+import type { Survey } from "../../survey/survey.js";
 import type { RequestCall } from "../call.js";
 import { DynamoError, excerpt, invalid } from "../errors.js";
 import type { Input } from "../operation.js";

@@ -6,7 +6,7 @@
  * often, above all a new one, and most of those requests must not pay for a sample.
  */
 import type { ListOutcome } from "../../../core/coordinator/list.js";
-import type { Edge } from "../../http/server/edge.js";
+import type { Edge } from "../../edge/edge.js";
 import { Cells, itemIn } from "../items/cells.js";
 import { projectedBy, tupleIn } from "../items/keys.js";
 import { itemBytes } from "../values/size.js";

@@ -5,7 +5,7 @@
  * nodes at once do no harm.
  */
 import { OnceAMinute } from "../../../util/once-a-minute.js";
-import type { Edge } from "../../http/server/edge.js";
+import type { Edge } from "../../edge/edge.js";
 import { Catalog } from "./catalog.js";
 import { expirePage, type Sweep } from "./expiry.js";
 import { Lifecycle } from "./lifecycle.js";

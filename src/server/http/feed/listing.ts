@@ -18,10 +18,10 @@ import { equalBytes } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken } from "../../../util/page-token.js";
 import { timeLeftMs } from "../../../util/request-time.js";
+import type { Edge } from "../../edge/edge.js";
+import type { Account } from "../../edge/read-budget.js";
 import type { KeyQuery } from "../query.js";
 import { readPageToken } from "../routes/list.js";
-import type { Edge } from "../server/edge.js";
-import type { Account } from "../server/read-budget.js";
 
 /** How far a listing has come. */
 export interface Listing {

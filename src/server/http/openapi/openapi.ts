@@ -5,6 +5,9 @@
  * server refuses.
  */
 
+import type { ProblemCode } from "../../../api/problem.js";
+import { EVENTS } from "../../../api/reports/events.js";
+import { jsonSchemaOf } from "../../../api/reports/fields.js";
 import { HEDGE_EXPECTED } from "../../../core/config/hedge-policy.js";
 import { INDEX_NAME } from "../../../core/config/index-definition.js";
 import { LEVEL_NAMES, type Limits, READ_LEVEL_NAMES } from "../../../core/config/limits.js";
@@ -12,10 +15,7 @@ import { essenceOf } from "../../../util/json-value.js";
 import { CHANGE_PAGE } from "../feed/change-json.js";
 import { ENVELOPE_TYPE } from "../headers.js";
 import { JSON_TYPE } from "../operations.js";
-import type { ProblemCode } from "../problem.js";
 import { LEVEL_PARAMETER, type Operation, PARAMETERS } from "../query.js";
-import { EVENTS } from "../reports/events.js";
-import { jsonSchemaOf } from "../reports/fields.js";
 import { ROUTES } from "../routes/admin.js";
 import { parametersOf, type Route } from "../routes/route.js";
 import {

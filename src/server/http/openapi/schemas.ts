@@ -5,10 +5,10 @@
  * types are possible, the schema says in words which ones, and a title names what would else have a long made-up name.
  */
 
+import { PROBLEMS, type ProblemCode } from "../../../api/problem.js";
 import type { Limits } from "../../../core/config/limits.js";
 import type { ReplicaCall } from "../../../core/coordinator/coordinator.js";
 import { DURATION_PATTERN } from "../../../util/text.js";
-import { PROBLEMS, type ProblemCode } from "../problem.js";
 
 export type Json = Readonly<Record<string, unknown>>;
 

@@ -2,10 +2,10 @@
  * The description of `POST /v1/transaction`. Its items have some of the fields of a batch's writes.
  */
 
+import type { ProblemCode } from "../../../api/problem.js";
 import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../../core/config/limits.js";
 import { JSON_TYPE } from "../operations.js";
-import type { ProblemCode } from "../problem.js";
 import { TRANSACTION_ITEM_FIELDS } from "../routes/transaction-request.js";
 import {
   BATCH_ANSWER_SCHEMA,

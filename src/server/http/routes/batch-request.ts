@@ -8,6 +8,7 @@
  * mistake is refused with its place, such as `reads[3].key`. Then no item is carried out.
  */
 
+import { limitProblem, Problem } from "../../../api/problem.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchRequest } from "../../../core/coordinator/batch.js";
 import type { ReadRequest, WriteRequest } from "../../../core/coordinator/coordinator.js";
@@ -16,6 +17,8 @@ import type { Op } from "../../../core/crdt/operation.js";
 import { asBuffer, bytesToMapKey, utf8 } from "../../../util/bytes.js";
 import { sentInteger, sentText } from "../../../util/sent-json.js";
 import { parseDurationMs } from "../../../util/text.js";
+import type { Edge } from "../../edge/edge.js";
+import { tableWriteRefusal } from "../../edge/table-buckets.js";
 import {
   type Address,
   BUCKET_NAME_EXPECTED,
@@ -49,7 +52,6 @@ import {
   refuseWith,
 } from "../operations.js";
 import { conditionOfItem } from "../preconditions.js";
-import { limitProblem, Problem } from "../problem.js";
 import {
   cellRefusal,
   defaultQuery,
@@ -63,8 +65,6 @@ import {
   sortBytesMax,
   sortRefusal,
 } from "../query.js";
-import type { Edge } from "../server/edge.js";
-import { tableWriteRefusal } from "../table-buckets.js";
 
 /** The fields that only a put may have. */
 const VALUE_FIELDS = ["value", "json", "contentType", "ttl"];

@@ -7,6 +7,7 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
+import { badRequest, methodNotAllowed, Problem, problemOf } from "../../../api/problem.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
 import type {
@@ -20,15 +21,14 @@ import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
 import { editJson, type Fields } from "../../../core/crdt/map-fields.js";
+import type { Edge } from "../../edge/edge.js";
 import { BATCH_PATH, isBatch } from "../address.js";
 import { clockHeader } from "../clock-header.js";
 import { attemptOf, contextText, idKeyOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { changedValue, isPostKind, JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
-import { badRequest, methodNotAllowed, Problem, problemOf } from "../problem.js";
 import { withBody } from "../server/body.js";
-import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";

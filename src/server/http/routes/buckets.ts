@@ -2,6 +2,13 @@
  * The routes that list the buckets, and change their settings while the cluster runs.
  */
 import { isDeepStrictEqual } from "node:util";
+import { badRequest, Problem } from "../../../api/problem.js";
+import {
+  BUCKETS,
+  type BucketsReport,
+  CHANGED_BUCKET,
+  type ChangedBucket,
+} from "../../../api/reports/bucket-reports.js";
 import {
   type BucketOverrides,
   CHANGEABLE,
@@ -12,16 +19,14 @@ import {
 import { fixedCountOf } from "../../../core/config/cluster.js";
 import { totalOf } from "../../../core/ring/missing-copies.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
+import { laterRefusal } from "../../layout/altering.js";
+import { bucketReport } from "../../layout/bucket-origins.js";
+import { type ClusterView, factsOf, settingsOf } from "../../layout/cluster-view.js";
+import { conflict, decideForAll, localViewOf } from "../../layout/deciding.js";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
-import { laterRefusal } from "../layout/altering.js";
-import { bucketReport } from "../layout/bucket-origins.js";
-import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
-import { conflict, decideForAll, localViewOf } from "../layout/deciding.js";
-import { asInFile, CHANGEABLE_SETTINGS, type GivenSettings } from "../layout/parameters.js";
-import { badRequest, Problem } from "../problem.js";
 import { quoted } from "../query.js";
-import { BUCKETS, type BucketsReport, CHANGED_BUCKET, type ChangedBucket } from "../reports/bucket-reports.js";
 import { mayExist } from "./generations.js";
+import { asInFile, CHANGEABLE_SETTINGS, type GivenSettings } from "./layout-parameters.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 type Change = GivenSettings & {

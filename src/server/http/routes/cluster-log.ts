@@ -2,6 +2,8 @@
  * The cluster's log: what was done, its recovery, and new buckets.
  */
 import { isDeepStrictEqual } from "node:util";
+import { badRequest, Problem } from "../../../api/problem.js";
+import { CLUSTER_LOG, type ClusterLogReport, CREATED_BUCKET } from "../../../api/reports/layout-reports.js";
 import { BEING_FOUNDED, type ClusterLogApi, type ProposalOutcome } from "../../../core/cluster-log/log-api.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
 import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
@@ -11,14 +13,12 @@ import { indexesFault, indexFault } from "../../../core/config/index-definition.
 import { replicationText } from "../../../core/ring/ring.js";
 import { declarationOf } from "../../cluster-file/bucket-declaration.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
-import { featuresIn, laterRefusal } from "../layout/altering.js";
-import { type ClusterView, factsOf, settingsOf } from "../layout/cluster-view.js";
-import { clusterLogOf, conflict, decideForAll, operatorOf, problemOfOutcome } from "../layout/deciding.js";
-import { entriesOf } from "../layout/history.js";
-import { asInFile, BUCKET_NAME, CHANGEABLE_SETTINGS, REPLICATION, setting } from "../layout/parameters.js";
-import { badRequest, Problem } from "../problem.js";
-import { CLUSTER_LOG, type ClusterLogReport, CREATED_BUCKET } from "../reports/layout-reports.js";
+import { featuresIn, laterRefusal } from "../../layout/altering.js";
+import { type ClusterView, factsOf, settingsOf } from "../../layout/cluster-view.js";
+import { clusterLogOf, conflict, decideForAll, operatorOf, problemOfOutcome } from "../../layout/deciding.js";
+import { entriesOf } from "../../layout/history.js";
 import { switchFeed } from "./feeds.js";
+import { asInFile, BUCKET_NAME, CHANGEABLE_SETTINGS, REPLICATION, setting } from "./layout-parameters.js";
 import { flagParameter, LIMIT, type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 type Indexes = ReadonlyMap<string, readonly string[]>;

@@ -2,10 +2,11 @@
  * The dashboard: its page at `/` for browsers, and its files. They hold no data, so they need no token, and any Host
  * may ask for them. A browser could not send a token here.
  */
+
+import type { Edge } from "../../edge/edge.js";
 import { splitTarget } from "../address.js";
 import { prefers } from "../headers.js";
 import { JSON_TYPE } from "../operations.js";
-import type { Edge } from "../server/edge.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { send } from "../server/responses.js";

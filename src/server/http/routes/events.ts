@@ -13,15 +13,15 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { overloaded, type Problem } from "../problem.js";
-import type { EventData, StatsEvent } from "../reports/events.js";
+import { overloaded, type Problem } from "../../../api/problem.js";
+import type { EventData, StatsEvent } from "../../../api/reports/events.js";
+import type { Edge, ReadableMeter } from "../../edge/edge.js";
+import { RequestSampler, toThousandths, totalOf } from "../../edge/request-sampler.js";
+import { SECONDS_KEPT } from "../../survey/history.js";
+import type { Survey } from "../../survey/survey.js";
 import { DRAINING } from "../server/connections.js";
-import type { Edge, ReadableMeter } from "../server/edge.js";
-import { RequestSampler, toThousandths, totalOf } from "../server/request-sampler.js";
-import { SECONDS_KEPT } from "../survey/history.js";
-import type { Survey } from "../survey/survey.js";
 
-export type { EventData, MemberEvent, Rates, StatsEvent } from "../reports/events.js";
+export type { EventData, MemberEvent, Rates, StatsEvent } from "../../../api/reports/events.js";
 
 const LAG_CHECK_MS = 20;
 const MS_PER_SECOND = 1000;

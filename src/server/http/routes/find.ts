@@ -1,6 +1,8 @@
 /**
  * `GET /v1/buckets/{bucket}/indexes/{index}`: the keys whose values match a query of a secondary index, page by page.
  */
+
+import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
 import { declaredFields, type Index } from "../../../core/config/bucket-features.js";
 import { indexRefusal, parseFields } from "../../../core/config/index-definition.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
@@ -9,13 +11,12 @@ import { queryFault } from "../../../core/indexes/terms.js";
 import { asBuffer, equalBytes, textOf, utf8 } from "../../../util/bytes.js";
 import { hash128 } from "../../../util/hash.js";
 import { nearestName } from "../../../util/text.js";
+import type { Edge } from "../../edge/edge.js";
 import { BUCKET_NAME_EXPECTED, base64urlDecoded, isBucketName, splitTarget } from "../address.js";
 import { contextText } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
-import { badRequest, methodNotAllowed, Problem } from "../problem.js";
 import { parseQuery, quoted } from "../query.js";
-import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { guarded, refuse, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";

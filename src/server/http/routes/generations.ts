@@ -2,15 +2,16 @@
  * How a drop says what it means. Its caller reads the present generations first, and names one with a deadline. A drop
  * that names none means the generation that the node knew when it read the request.
  */
+
+import { badRequest, Problem } from "../../../api/problem.js";
+import { GENERATIONS } from "../../../api/reports/layout-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
+import { mayBeLate } from "../../edge/caller-watch.js";
+import { featuresIn } from "../../layout/altering.js";
+import { type ClusterView, factsOf } from "../../layout/cluster-view.js";
+import { freshViewOf } from "../../layout/deciding.js";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
-import { featuresIn } from "../layout/altering.js";
-import { type ClusterView, factsOf } from "../layout/cluster-view.js";
-import { freshViewOf } from "../layout/deciding.js";
-import { badRequest, Problem } from "../problem.js";
 import { quoted } from "../query.js";
-import { GENERATIONS } from "../reports/layout-reports.js";
-import { mayBeLate } from "../server/caller-watch.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 export interface DropQuery {

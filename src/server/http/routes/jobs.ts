@@ -1,7 +1,7 @@
 /**
  * The route that shows a node's background jobs (core/jobs/).
  */
-import { JOBS } from "../reports/job-reports.js";
+import { JOBS } from "../../../api/reports/job-reports.js";
 import { type Route, route } from "./route.js";
 
 export const JOBS_ROUTE: Route = route({

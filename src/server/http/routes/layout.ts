@@ -1,6 +1,9 @@
 /**
  * Changes of the layout. Edits are staged in the cluster log; the plan shows what they would move; a commit begins it.
  */
+
+import { badRequest, Problem } from "../../../api/problem.js";
+import { LAYOUT, type LayoutReport, MEMBERS, PLAN } from "../../../api/reports/layout-reports.js";
 import { indispensable } from "../../../core/cluster-log/next-command.js";
 import { type Command, isBeingRemoved } from "../../../core/cluster-log/state.js";
 import type { NodeId } from "../../../core/ports.js";
@@ -11,15 +14,13 @@ import {
   type Traits,
   withTraits,
 } from "../../../core/ring/staging.js";
-import type { ClusterView } from "../layout/cluster-view.js";
-import { awaitNewNodes, conflict, decide, freshViewOf, localViewOf } from "../layout/deciding.js";
-import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "../layout/parameters.js";
-import { deadOf, planOf } from "../layout/plan.js";
-import { statusOf } from "../layout/status.js";
+import type { ClusterView } from "../../layout/cluster-view.js";
+import { awaitNewNodes, conflict, decide, freshViewOf, localViewOf } from "../../layout/deciding.js";
+import { deadOf, planOf } from "../../layout/plan.js";
+import { statusOf } from "../../layout/status.js";
 import { COUNT_SCHEMA } from "../openapi/schemas.js";
-import { badRequest, Problem } from "../problem.js";
 import { quoted } from "../query.js";
-import { LAYOUT, type LayoutReport, MEMBERS, PLAN } from "../reports/layout-reports.js";
+import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "./layout-parameters.js";
 import { type Route, type RouteCall, route } from "./route.js";
 
 const CHANGING = {

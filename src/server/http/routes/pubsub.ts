@@ -2,10 +2,10 @@
  * The routes of publish and subscribe. Their roles depend on the channels, so the handlers check them.
  */
 import type { z } from "zod";
+import { badRequest, Problem } from "../../../api/problem.js";
+import { count, flag, report, text, texts } from "../../../api/reports/fields.js";
 import { scopeOf, type Topic } from "../../../core/pubsub/pubsub.js";
 import { utf8 } from "../../../util/bytes.js";
-import { badRequest, Problem } from "../problem.js";
-import { count, flag, report, text, texts } from "../reports/fields.js";
 import { expectedBytes, readBody } from "../server/body.js";
 import { ANSWERED, type Parameter, type Route, type RouteCall, route } from "./route.js";
 import { topicsRefusal } from "./subscriptions.js";

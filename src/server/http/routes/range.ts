@@ -4,25 +4,25 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
+import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { readLevelBefore } from "../../../core/coordinator/quorum.js";
 import type { LivingCell, RangeOutcome } from "../../../core/coordinator/range.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import { asBuffer, compareBytes } from "../../../util/bytes.js";
 import { timeLeftMs } from "../../../util/request-time.js";
+import type { Edge } from "../../edge/edge.js";
+import { tableWriteRefusal } from "../../edge/table-buckets.js";
 import { type Address, partitionAddress, splitTarget } from "../address.js";
 import { addTiming, contextText } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
-import { badRequest, methodNotAllowed, Problem } from "../problem.js";
 import { type KeyQuery, ownersCount, parseQuery, quoted } from "../query.js";
 import { hasBody } from "../server/body.js";
-import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
 import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
-import { tableWriteRefusal } from "../table-buckets.js";
 import { worstProblem, wrappedType } from "./batch.js";
 import { sendFailure } from "./read-key.js";
 

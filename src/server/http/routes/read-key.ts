@@ -6,10 +6,12 @@
 
 import { hash } from "node:crypto";
 import { performance } from "node:perf_hooks";
+import { Problem, problemOf } from "../../../api/problem.js";
 import type { Failure, ReadOutcome } from "../../../core/coordinator/coordinator.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import { type Content, hasValue } from "../../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
+import type { Edge } from "../../edge/edge.js";
 import type { Address } from "../address.js";
 import { viewOfPart } from "../collection-parts.js";
 import { expiryText } from "../expiry.js";
@@ -24,10 +26,8 @@ import {
   tookMs,
 } from "../headers.js";
 import { unmetStatus } from "../preconditions.js";
-import { Problem, problemOf } from "../problem.js";
 import type { KeyQuery } from "../query.js";
 import { rememberingParser } from "../repeated-query.js";
-import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
 import { guarded, sendProblem, sendTogether } from "../server/responses.js";
 import {

@@ -11,18 +11,18 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ZodType } from "zod";
+import { badRequest, Problem, type ProblemCode } from "../../../api/problem.js";
+import type { TypeOf } from "../../../api/reports/fields.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Log } from "../../../core/ports.js";
+import type { CallerWatch } from "../../edge/caller-watch.js";
+import type { Edge } from "../../edge/edge.js";
+import type { Role } from "../../edge/tokens.js";
+import type { Survey } from "../../survey/survey.js";
 import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../address.js";
 import { COUNT_SCHEMA, type Json } from "../openapi/schemas.js";
-import { badRequest, Problem, type ProblemCode } from "../problem.js";
 import { quoted } from "../query.js";
-import type { TypeOf } from "../reports/fields.js";
-import type { CallerWatch } from "../server/caller-watch.js";
-import type { Edge } from "../server/edge.js";
-import type { Survey } from "../survey/survey.js";
-import type { Role } from "../tokens.js";
 import type { Events } from "./events.js";
 import type { Subscriptions } from "./subscriptions.js";
 

@@ -1,9 +1,9 @@
 /**
  * `GET /v1/cluster/slow`: the slow requests of all nodes, as far as the token may know of them.
  */
-import { badRequest, type Problem } from "../problem.js";
-import { SLOW, type SlowReport, type SlowRequest } from "../reports/slow-reports.js";
-import { SLOW_REQUESTS_MAX } from "../slow/slow-log.js";
+import { badRequest, type Problem } from "../../../api/problem.js";
+import { SLOW, type SlowReport, type SlowRequest } from "../../../api/reports/slow-reports.js";
+import { SLOW_REQUESTS_MAX } from "../../edge/slow-log.js";
 import { bucketParameter, LIMIT, type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 interface SlowQuery {

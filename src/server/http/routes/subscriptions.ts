@@ -6,12 +6,12 @@
  */
 import { randomUUID } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { overloaded, Problem } from "../../../api/problem.js";
 import type { Cancel } from "../../../core/ports.js";
 import { type PublishedMessage, scopeOf, type Topic } from "../../../core/pubsub/pubsub.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
-import { overloaded, Problem } from "../problem.js";
+import type { Edge } from "../../edge/edge.js";
 import { DRAINING } from "../server/connections.js";
-import type { Edge } from "../server/edge.js";
 import { beginEvents } from "./events.js";
 
 export interface Change {

@@ -1,7 +1,7 @@
 /**
  * Routes about all nodes at once, for which the node asks its peers. The dashboard uses them.
  */
-import { CLUSTER_CONFLICTS, CLUSTER_TOP } from "../reports/survey-reports.js";
+import { CLUSTER_CONFLICTS, CLUSTER_TOP } from "../../../api/reports/survey-reports.js";
 import { ANSWERED, bucketParameter, LIMIT, type Route, route } from "./route.js";
 import { SLOW_ROUTE } from "./slow.js";
 

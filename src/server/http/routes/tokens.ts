@@ -7,14 +7,24 @@
  *
  * A change is sent to all nodes before the answer, which names those that have not stored it.
  */
+
+import { badRequest, overloaded, Problem } from "../../../api/problem.js";
+import { CREATED_TOKEN, REVOKED_TOKEN, TOKENS } from "../../../api/reports/reports.js";
 import { YEAR_MS } from "../../../core/config/limits.js";
 import { durationText, parseDurationMs } from "../../../util/text.js";
+import type { Edge } from "../../edge/edge.js";
+import {
+  type Grant,
+  grantText,
+  hashOfToken,
+  isTokenId,
+  newToken,
+  parseGrant,
+  ROLES,
+  tokenLine,
+} from "../../edge/tokens.js";
 import { DURATION_SCHEMA, NAME_SCHEMA } from "../openapi/schemas.js";
-import { badRequest, overloaded, Problem } from "../problem.js";
 import { quoted } from "../query.js";
-import { CREATED_TOKEN, REVOKED_TOKEN, TOKENS } from "../reports/reports.js";
-import type { Edge } from "../server/edge.js";
-import { type Grant, grantText, hashOfToken, isTokenId, newToken, parseGrant, ROLES, tokenLine } from "../tokens.js";
 import { type Route, route } from "./route.js";
 
 /** The longest life of a token. Its expiry is written as a date of RFC 3339, whose year has four digits. */

@@ -5,6 +5,7 @@
  *      "checks": [{"bucket": "teams", "key": "red", "ifVersion": "…"}]}
  */
 import { createHash } from "node:crypto";
+import { Problem } from "../../../api/problem.js";
 import {
   TRANSACTION_KEYS_MAX,
   type TransactionCheck,
@@ -16,6 +17,7 @@ import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ChangeId } from "../../../core/crdt/operation.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
 import { sentText } from "../../../util/sent-json.js";
+import type { Edge } from "../../edge/edge.js";
 import { isBucketName } from "../address.js";
 import { keepRefusal } from "../expiry.js";
 import { hasJson, type ValueForm, valueFormIn, withJsonBytes } from "../json-values.js";
@@ -30,9 +32,7 @@ import {
   refuseWith,
 } from "../operations.js";
 import { conditionOfItem, withIfExists } from "../preconditions.js";
-import { Problem } from "../problem.js";
 import { quoted } from "../query.js";
-import type { Edge } from "../server/edge.js";
 import { BatchParser } from "./batch-request.js";
 
 /** Either `reads` is empty, or both `writes` and `checks` are. */

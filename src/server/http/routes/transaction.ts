@@ -6,6 +6,7 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
+import { badRequest, limitProblem, methodNotAllowed, Problem, problemOf } from "../../../api/problem.js";
 import type {
   FailedItem,
   TransactionKey,
@@ -15,6 +16,7 @@ import type { Failure } from "../../../core/coordinator/coordinator.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { withFields } from "../../../util/with-fields.js";
+import type { Edge } from "../../edge/edge.js";
 import { splitTarget, TRANSACTION_PATH } from "../address.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries } from "../expiry.js";
@@ -22,9 +24,7 @@ import { attemptOf, contextText, idKeyOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
-import { badRequest, limitProblem, methodNotAllowed, Problem, problemOf } from "../problem.js";
 import { withBody } from "../server/body.js";
-import type { Edge } from "../server/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";

@@ -4,10 +4,13 @@
 
 import type { IncomingHttpHeaders } from "node:http";
 import { performance } from "node:perf_hooks";
+import { badRequest, Problem } from "../../../api/problem.js";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Op } from "../../../core/crdt/operation.js";
+import type { Edge } from "../../edge/edge.js";
+import { tableWriteRefusal } from "../../edge/table-buckets.js";
 import type { Address } from "../address.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries, keepRefusal } from "../expiry.js";
@@ -36,14 +39,11 @@ import {
   typeRefusal,
 } from "../operations.js";
 import { conditionalWriteRefusal, conditionOf } from "../preconditions.js";
-import { badRequest, Problem } from "../problem.js";
 import { type KeyQuery, parseQuery } from "../query.js";
 import { rememberingParser } from "../repeated-query.js";
 import { hasBody, saysNothing, UNWANTED_BODY, withBody } from "../server/body.js";
-import type { Edge } from "../server/edge.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
 import { guarded, sendTogether } from "../server/responses.js";
-import { tableWriteRefusal } from "../table-buckets.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
 import { sendFailure } from "./read-key.js";
 

@@ -6,12 +6,12 @@
 
 import type { Server } from "node:http";
 import { type Server as AcceptingServer, createServer } from "node:net";
+import { NO_SUCH_PATH, Problem } from "../../../api/problem.js";
 import type { NodeConfig } from "../../../core/config/cluster.js";
 import { listenError } from "../../../util/network.js";
 import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
 import { Listener } from "../../system/listener.js";
 import { permissionFor } from "../access-rules.js";
-import { NO_SUCH_PATH, Problem } from "../problem.js";
 import type { HttpRequest } from "./http-call.js";
 
 export class AdminPort {

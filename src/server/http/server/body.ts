@@ -3,9 +3,9 @@
  */
 
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
+import { Problem } from "../../../api/problem.js";
 import { asBuffer, NO_BYTES } from "../../../util/bytes.js";
-import { Problem } from "../problem.js";
-import type { Edge } from "./edge.js";
+import type { Edge } from "../../edge/edge.js";
 import { FramedRequest } from "./framed-call.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "./http-call.js";
 import { fail, refuse, sendProblem } from "./responses.js";

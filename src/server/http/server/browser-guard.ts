@@ -10,8 +10,8 @@
  */
 import type { IncomingMessage } from "node:http";
 import { isIP } from "node:net";
+import { badRequest, Problem } from "../../../api/problem.js";
 import type { NodeConfig, SecurityConfig } from "../../../core/config/cluster.js";
-import { badRequest, Problem } from "../problem.js";
 import type { FramedRequest } from "./framed-call.js";
 
 type GuardedRequest = Pick<IncomingMessage, "method" | "url" | "headers" | "httpVersion"> | FramedRequest;

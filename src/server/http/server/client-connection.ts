@@ -3,10 +3,10 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { badRequest, methodNotAllowed, overloaded, Problem } from "../../../api/problem.js";
 import { asBuffer } from "../../../util/bytes.js";
-import { badRequest, methodNotAllowed, overloaded, Problem } from "../problem.js";
+import type { Edge } from "../../edge/edge.js";
 import { KEY_METHODS } from "../routes/keys.js";
-import type { Edge } from "./edge.js";
 import { refuse } from "./responses.js";
 
 type ParseError = Error & { readonly code?: string; readonly rawPacket?: Uint8Array };

@@ -3,12 +3,12 @@
  */
 import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
+import { overloaded, Problem } from "../../../api/problem.js";
 import type { Log } from "../../../core/ports.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
+import type { Edge } from "../../edge/edge.js";
 import type { Listener } from "../../system/listener.js";
-import { overloaded, Problem } from "../problem.js";
 import { dueAnswer, endRaw } from "./client-connection.js";
-import type { Edge } from "./edge.js";
 import type { FrameConnections } from "./frame-connection.js";
 
 /** Connections that are accepted above `connectionsMax`: for health checks, and to tell other clients the reason. */

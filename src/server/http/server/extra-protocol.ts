@@ -5,9 +5,9 @@
  * recognizes them, it gets the connection. So HTTP pays nothing for it.
  */
 import type { Socket } from "node:net";
-import type { Admission } from "./admission.js";
+import type { Admission } from "../../edge/admission.js";
+import type { Edge } from "../../edge/edge.js";
 import type { Connections } from "./connections.js";
-import type { Edge } from "./edge.js";
 
 /** What the HTTP server shares with the extra protocol. */
 export interface SharedServices {

@@ -19,9 +19,9 @@ import {
   UNDER_WAY_MAX,
 } from "../../../util/request-frames.js";
 import { TransientMap } from "../../../util/transient-map.js";
+import type { Edge } from "../../edge/edge.js";
 import { dueAnswer } from "./client-connection.js";
 import { DRAINING } from "./connections.js";
-import type { Edge } from "./edge.js";
 import { FramedAnswer, FramedRequest, sharedHeaders } from "./framed-call.js";
 import { sendProblem } from "./responses.js";
 

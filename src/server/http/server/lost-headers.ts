@@ -5,11 +5,12 @@
  * object, so the names and the values arrive as the values of headers with the names 0, 1, 2. A write has then lost its
  * condition, its content type and its idempotency key, and would do something else than its caller meant.
  */
+
+import { badRequest, type Problem } from "../../../api/problem.js";
 import type { Log } from "../../../core/ports.js";
 import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
 import { hasKeysInBody } from "../address.js";
 import { typeRefusal } from "../operations.js";
-import { badRequest, type Problem } from "../problem.js";
 import type { HttpRequest } from "./http-call.js";
 
 const CAUSE =

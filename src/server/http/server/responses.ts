@@ -8,12 +8,12 @@
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
+import type { Problem } from "../../../api/problem.js";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Meter } from "../../../core/ports.js";
 import { BODY_BYTES_MAX, type ErrorAnswer, errorAnswer, isDynamoRequest, wireErrorOf } from "../../dynamodb/wire.js";
+import type { Edge } from "../../edge/edge.js";
 import { hasKeysInBody } from "../address.js";
-import type { Problem } from "../problem.js";
-import type { Edge } from "./edge.js";
 import { FramedAnswer, FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 

@@ -6,13 +6,13 @@
  */
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
+import { badRequest } from "../../../api/problem.js";
 import type { Log } from "../../../core/ports.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
+import type { Edge } from "../../edge/edge.js";
 import type { Certificate } from "../../system/certificate.js";
 import { handshakeReason, TlsPort } from "../../system/tls.js";
-import { badRequest } from "../problem.js";
 import { endRaw } from "./client-connection.js";
-import type { Edge } from "./edge.js";
 import type { ExtraConnections } from "./extra-protocol.js";
 
 interface TlsConnectionsOptions {

@@ -6,7 +6,7 @@
  * master, so that the client asks the next sentinel.
  */
 import type { NodeConfig } from "../../../core/config/cluster.js";
-import type { Edge } from "../../http/server/edge.js";
+import type { Edge } from "../../edge/edge.js";
 import { wrongCount } from "../arguments.js";
 import type { Args, SessionCommand } from "../command.js";
 import { mapOf, NO_ARRAY, quoted, type Refusal, type Reply, unsupported } from "../reply.js";

@@ -4,7 +4,7 @@
  */
 
 import { entryNameOf } from "../../../core/crdt/encoding.js";
-import type { Edge } from "../../http/server/edge.js";
+import type { Edge } from "../../edge/edge.js";
 import { ThreadFile } from "../../system/threads.js";
 import { UserCodeThread } from "../../system/user-code-thread.js";
 import { JobRefusal, UNSUPPORTED } from "../reply.js";

@@ -10,8 +10,8 @@
  * The drafts are written only if the keys are still as they were read. Otherwise the script runs again on new drafts.
  */
 
-import type { Edge } from "../../http/server/edge.js";
-import type { Account } from "../../http/server/read-budget.js";
+import type { Edge } from "../../edge/edge.js";
+import type { Account } from "../../edge/read-budget.js";
 import type { Draft } from "../draft.js";
 import { alreadyEncoded, Refusal, type Reply, UNSUPPORTED } from "../reply.js";
 import { withRoomForReply } from "../reply-room.js";

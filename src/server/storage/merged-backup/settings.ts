@@ -4,6 +4,8 @@
  * The cluster log has those of created buckets, the overrides, the feed and the indexes. Of a declared bucket it has only
  * the settings of its first day, so these come from the manifest's notes of the cluster file.
  */
+
+import type { BucketReport, SettingReport } from "../../../api/reports/bucket-reports.js";
 import { kindOfRows } from "../../../core/cluster-log/state.js";
 import {
   CHANGEABLE,
@@ -16,8 +18,7 @@ import type { BucketConfig } from "../../../core/config/cluster.js";
 import { fieldsOf } from "../../../core/membership/shared-settings.js";
 import { isMade } from "../../../core/node/live-config.js";
 import { publicNameOf } from "../../../core/ring/generations.js";
-import { FIXED_KEYS, featureSettings, KEYS_IN_FILE, keysOfCreation } from "../../http/layout/bucket-origins.js";
-import type { BucketReport, SettingReport } from "../../http/reports/bucket-reports.js";
+import { FIXED_KEYS, featureSettings, KEYS_IN_FILE, keysOfCreation } from "../../layout/bucket-origins.js";
 import type { BackedUpBucket } from "./bucket.js";
 import type { Coverage } from "./coverage.js";
 

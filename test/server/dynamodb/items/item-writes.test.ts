@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { failureBeforeSending } from "../../../../src/core/coordinator/coordinator.js";
 import { addressOfKey } from "../../../../src/server/dynamodb/items/keys.js";
 import type { KeyType } from "../../../../src/server/dynamodb/tables/table.js";
-import type { Edge } from "../../../../src/server/http/server/edge.js";
+import type { Edge } from "../../../../src/server/edge/edge.js";
 import { textOf } from "../../../../src/util/bytes.js";
 import { globalIndex, SimTable, TableName } from "./sim-table.js";
 

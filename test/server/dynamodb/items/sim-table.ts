@@ -8,8 +8,8 @@ import { itemOperations } from "../../../../src/server/dynamodb/items/operations
 import type { Call, Operations } from "../../../../src/server/dynamodb/operation.js";
 import type { KeyAttribute, Table, TableIndex } from "../../../../src/server/dynamodb/tables/table.js";
 import type { Item } from "../../../../src/server/dynamodb/values/value.js";
-import type { ReportSource } from "../../../../src/server/http/reports/report-source.js";
-import { Edge } from "../../../../src/server/http/server/edge.js";
+import { Edge } from "../../../../src/server/edge/edge.js";
+import type { ReportSource } from "../../../../src/server/edge/report-source.js";
 import { BUCKET, IndexedCluster } from "../../../core/indexed-cluster.js";
 
 export const TableName = "Orders";

@@ -1,0 +1,251 @@
+/**
+ * The reads of a node within its budget (read-budget.ts), for requests over HTTP and in frames.
+ *
+ * A read waits for room for up to half of its time, and then fails as `overloaded`. A page that runs out of room after
+ * its first items ends early instead. A read that has waited names the step at which it came, so that it is not made in a
+ * later generation of its bucket than the one that its route has checked.
+ */
+
+import type { ReadTogetherOutcome } from "../../core/agreement/transactions/transaction-api.js";
+import type { Limits } from "../../core/config/limits.js";
+import type { Allowance } from "../../core/coordinator/allowance.js";
+import type { BatchOutcome } from "../../core/coordinator/batch.js";
+import {
+  type Failed,
+  failureBeforeSending,
+  type ReadOutcome,
+  type ReadRequest,
+} from "../../core/coordinator/coordinator.js";
+import { bytesOfView, type View } from "../../core/crdt/lattice.js";
+import type { ChangesOutcome } from "../../core/feed/feed-api.js";
+import type { NodeApi } from "../../core/node/node-api.js";
+import { timeLeftMs } from "../../util/request-time.js";
+import { withFields } from "../../util/with-fields.js";
+import type { Mergers } from "../http/sibling-answers.js";
+import { Claim, type FetchPlan, NO_ROOM, type ReadBudget, SMALL_BYTES_MAX } from "./read-budget.js";
+
+const WAITING_SHARE = 0.5;
+/** A request for many keys may fetch this much however low `batchAnswerBytesMax` is, since a state may dwarf its value. */
+const FETCHED_BYTES_MIN = 32 * 1024 * 1024;
+
+type Timed = Pick<ReadRequest, "deadlineMs" | "allowance" | "checkedAtStep"> & Partial<Pick<ReadRequest, "level">>;
+
+export class BudgetedReads {
+  constructor(
+    private readonly node: NodeApi,
+    private readonly budget: ReadBudget,
+    private readonly limits: Pick<
+      Limits,
+      "batchAnswerBytesMax" | "valueBytesMax" | "stateBytesMax" | "syncBatchBytesMax"
+    >,
+  ) {}
+
+  readonly read: NodeApi["read"] = (request, done) => this.fetch(new KeyPlan(this.node, request), done);
+
+  readonly readTogether: NodeApi["readTogether"] = (request, done) =>
+    this.fetch(
+      this.planOf<typeof request, ReadTogetherOutcome>(request, this.node.readTogether.bind(this.node), sizeOfViews),
+      done,
+    );
+
+  /** A transaction that writes cannot be repeated, and is passed on as it is. */
+  readonly transact: NodeApi["transact"] = (request, done) => {
+    if (request.writes.length > 0) return this.node.transact(request, done);
+    this.fetch(
+      this.planOf(request, this.node.transact.bind(this.node), ({ ok }) => (ok ? 0 : undefined)),
+      done,
+    );
+  };
+
+  readonly range: NodeApi["range"] = (request, done) =>
+    this.fetch(
+      this.planOf(request, this.node.range.bind(this.node), (page) => (page.ok ? bytesOf(page.cells) : undefined)),
+      done,
+    );
+
+  readonly find: NodeApi["find"] = (request, done) =>
+    this.fetchMany(
+      this.planOf(request, this.node.find.bind(this.node), (page) => (page.ok ? bytesOf(page.items) : undefined)),
+      done,
+    );
+
+  readonly list: NodeApi["list"] = (request, done) =>
+    this.fetchMany(
+      this.planOf(request, this.node.list.bind(this.node), ({ ok }) => (ok ? 0 : undefined)),
+      done,
+    );
+
+  readonly changes: NodeApi["changes"] = (request, done) => {
+    let endWait: (() => void) | undefined;
+    const run: FetchPlan<ChangesOutcome>["run"] = (allowance, waitedMs, onPage) => {
+      // A request that is repeated has found changes already.
+      const waitMs = waitedMs > 0 ? 0 : request.waitMs;
+      endWait = this.node.changes({ ...within(request, allowance, waitedMs), waitMs }, onPage);
+    };
+    const sizeOf = (page: ChangesOutcome) =>
+      page.ok ? bytesOf(page.changes.filter((each) => each.kind === "state")) : undefined;
+    const waitMs = request.deadlineMs * WAITING_SHARE;
+    // A page needs the reply of every journal, so a bound without room for them would stop the feed of a large cluster.
+    const journalBytesMax = this.limits.syncBatchBytesMax + this.limits.stateBytesMax;
+    const bytesMax = this.manyBytesMax + this.node.peers.members().length * journalBytesMax;
+    this.fetch({ bytesMax, waitMs, idleMs: request.waitMs, run, sizeOf, refused: () => noRoom() }, done);
+    return () => endWait?.();
+  };
+
+  /** The writes of a batch are made once and at once. Only its reads wait and are repeated. */
+  readonly batch: NodeApi["batch"] = (request, done) => {
+    const { reads } = request;
+    if (reads[0] === undefined) return this.node.batch(request, done);
+    const { step } = this.node;
+    let written: BatchOutcome["writes"] | undefined;
+    const plan: FetchPlan<readonly ReadOutcome[]> = {
+      waitMs: reads[0].deadlineMs * WAITING_SHARE,
+      run: (allowance, waitedMs, onRead) => {
+        const writes = written === undefined ? request.writes : [];
+        this.node.batch(
+          { reads: reads.map((read) => readWithin(read, allowance, waitedMs, step)), writes },
+          (outcome) => {
+            written ??= outcome.writes;
+            onRead(outcome.reads);
+          },
+        );
+      },
+      sizeOf: (outcomes) =>
+        outcomes.some((each) => !each.ok && each.failure.detail === NO_ROOM.detail)
+          ? undefined
+          : bytesOf(outcomes.filter((each) => each.ok)),
+      refused: () => reads.map(({ level }) => noRoom(level)),
+    };
+    this.fetchMany(plan, (outcomes) => done({ reads: outcomes, writes: written ?? [] }));
+  };
+
+  /** Runs a read that does not report its size, with room for the largest value. The outcome is undefined without room. */
+  ofUnknownSize<Outcome>(
+    deadlineMs: number,
+    read: (deadlineMs: number, done: (outcome: Outcome) => void) => void,
+    done: (outcome?: Outcome) => void,
+  ): void {
+    const { valueBytesMax } = this.limits;
+    const plan: FetchPlan<Outcome | undefined> = {
+      waitMs: deadlineMs * WAITING_SHARE,
+      run: (allowance, waitedMs, onRead) =>
+        allowance.take(valueBytesMax, "expected") ? onRead(undefined) : read(timeLeftMs(deadlineMs, waitedMs), onRead),
+      sizeOf: (outcome) => (outcome === undefined ? undefined : valueBytesMax),
+      refused: () => undefined,
+    };
+    this.fetch(plan, done);
+  }
+
+  private planOf<Request extends Timed, Outcome>(
+    asked: Request,
+    ask: (request: Request, done: (outcome: Outcome) => void) => void,
+    sizeOf: (outcome: NoInfer<Outcome> | Failed) => number | undefined,
+  ): FetchPlan<Outcome | Failed> {
+    const request = withFields(asked, { checkedAtStep: asked.checkedAtStep ?? this.node.step });
+    return {
+      waitMs: request.deadlineMs * WAITING_SHARE,
+      run: (allowance, waitedMs, done) => ask(within(request, allowance, waitedMs), done),
+      sizeOf,
+      refused: () => noRoom(request.level),
+    };
+  }
+
+  private get manyBytesMax(): number {
+    return Math.max(FETCHED_BYTES_MIN, 2 * this.limits.batchAnswerBytesMax);
+  }
+
+  private fetchMany<Outcome>(plan: FetchPlan<Outcome>, done: (outcome: Outcome) => void): void {
+    this.fetch({ bytesMax: this.manyBytesMax, ...plan }, done);
+  }
+
+  private fetch<Outcome>(plan: FetchPlan<Outcome>, done: (outcome: Outcome) => void): void {
+    const account = this.budget.open();
+    new Claim(account).fetch(plan, (outcome) => {
+      done(outcome);
+      // The answer may wait for the end of this turn of the event loop; see `AnswerBatch`.
+      if (account.bytes > SMALL_BYTES_MAX) setImmediate(() => account.close());
+      else account.close();
+    });
+  }
+}
+
+/** Counts the siblings that wait for a merge function. */
+export function budgetedMergers(mergers: Mergers, budget: ReadBudget): Mergers {
+  return {
+    merge(bucket, key, contents, onMerged) {
+      const account = budget.open();
+      for (const { value } of contents) budget.add(account, value.length);
+      mergers.merge(bucket, key, contents, (content) => {
+        account.close();
+        onMerged(content);
+      });
+    },
+  };
+}
+
+/** The read of one key. It is a class, because it lies on the hot path. */
+class KeyPlan implements FetchPlan<ReadOutcome> {
+  private readonly step: number;
+
+  constructor(
+    private readonly node: NodeApi,
+    private readonly request: ReadRequest,
+  ) {
+    this.step = node.step;
+  }
+
+  get waitMs(): number {
+    return this.request.deadlineMs * WAITING_SHARE;
+  }
+
+  run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
+    this.node.read(readWithin(this.request, allowance, waitedMs, this.step), done);
+  }
+
+  sizeOf(outcome: ReadOutcome): number | undefined {
+    return sizeOfRead(outcome);
+  }
+
+  refused(): Failed {
+    return noRoom(this.request.level);
+  }
+}
+
+function within<Request extends Timed>(request: Request, allowance: Allowance, waitedMs: number): Request {
+  return withFields(request, { allowance, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) });
+}
+
+/** Does what `within` does and names the step, with each field by its name, which is faster. */
+function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number, step: number): ReadRequest {
+  const { bucket, key, sort, level, hedge, readRepair, isInParts, lateNode } = request;
+  const deadlineMs = timeLeftMs(request.deadlineMs, waitedMs);
+  return {
+    bucket,
+    key,
+    sort,
+    level,
+    deadlineMs,
+    hedge,
+    readRepair,
+    isInParts,
+    lateNode,
+    allowance,
+    checkedAtStep: step,
+  };
+}
+
+export function noRoom(level: ReadRequest["level"] = "QUORUM"): Failed {
+  return { ok: false, failure: failureBeforeSending(NO_ROOM.kind, level, NO_ROOM.detail) };
+}
+
+export function sizeOfRead(outcome: ReadOutcome): number | undefined {
+  return outcome.ok ? bytesOfView(outcome.view) : undefined;
+}
+
+export function sizeOfViews(outcome: ReadTogetherOutcome): number | undefined {
+  return outcome.ok ? outcome.views.reduce((sum, view) => sum + bytesOfView(view), 0) : undefined;
+}
+
+function bytesOf(items: readonly { readonly view: View }[]): number {
+  return items.reduce((sum, { view }) => sum + bytesOfView(view), 0);
+}

@@ -1,0 +1,134 @@
+/**
+ * Reports about all nodes through one: a web page may ask only the node that it came from. That node asks its peers
+ * over their own connections, so it needs neither a token nor their ports for clients.
+ */
+import type { ZodType } from "zod";
+import type { TypeOf } from "../../api/reports/fields.js";
+import { type IndexesReport, OWN_INDEXES } from "../../api/reports/index-reports.js";
+import { CONFLICTS, TOP } from "../../api/reports/reports.js";
+import { OWN_SLOW, type SlowReport } from "../../api/reports/slow-reports.js";
+import {
+  type ClusterConflicts,
+  type ClusterTop,
+  type Missing,
+  type Overview,
+  VITALS,
+  type Vitals,
+} from "../../api/reports/survey-reports.js";
+import type { PeerAnswer, PeerQuestion } from "../../core/node/node-api.js";
+import type { Edge, ReadableMeter } from "../edge/edge.js";
+import { History } from "./history.js";
+import { sumHotKeys } from "./hot-keys.js";
+import { joinIndexes, ownIndexes } from "./indexes.js";
+import { verdictOf } from "./verdict.js";
+
+/** An overview is due each second, and a node that hangs must not hold it up for longer. */
+const PEER_TIMEOUT_MS = 900;
+const TOP_KEYS = 100;
+const SUBJECTS = { vitals: VITALS, top: TOP, conflicts: CONFLICTS, indexes: OWN_INDEXES, slow: OWN_SLOW };
+
+type Subject = keyof typeof SUBJECTS;
+type ReportOf<Of extends Subject> = TypeOf<(typeof SUBJECTS)[Of]>;
+
+export class Survey {
+  readonly history: History;
+
+  constructor(
+    private readonly edge: Edge,
+    meter: ReadableMeter,
+  ) {
+    this.history = new History(edge, meter);
+  }
+
+  /** This node's answer to the question of a peer, as JSON. */
+  answerPeer(question: PeerQuestion): string {
+    return JSON.stringify(this.own(question)) ?? "";
+  }
+
+  /** All that the first screen of the dashboard shows, with so many seconds of each node. */
+  async overview(secondsMax: number): Promise<Overview> {
+    const { reports: vitals, missing } = await this.gather("vitals", secondsMax);
+    const { reports, wallMs } = this.edge;
+    const cluster = reports.cluster();
+    const ring = cluster.nodes.some(({ state }) => state === "down") ? reports.ring() : undefined;
+    const placements = ring && [...ring.placements, ...(ring.alsoWritten ?? [])];
+    const { findings } = verdictOf([cluster, ...vitals.filter(({ self }) => self !== cluster.self)], placements);
+    return { at: Math.round(wallMs()), cluster, findings, vitals, missing };
+  }
+
+  async top(): Promise<ClusterTop> {
+    const { reports, missing } = await this.gather("top", TOP_KEYS);
+    const keys = sumHotKeys(reports).slice(0, TOP_KEYS);
+    return { node: this.edge.node.self, keys, missing };
+  }
+
+  async conflicts(bucket: string | undefined, itemsMax: number): Promise<ClusterConflicts> {
+    const { reports, missing } = await this.gather("conflicts", itemsMax, bucket);
+    const all = reports.flatMap(({ node, conflicts }) => conflicts.map((each) => ({ ...each, noticedBy: node })));
+    const conflicts = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at)).slice(0, itemsMax);
+    return { node: this.edge.node.self, conflicts, missing };
+  }
+
+  async indexes(bucket: string | undefined): Promise<IndexesReport> {
+    const { reports, missing } = await this.gather("indexes", 0, bucket);
+    const indexes = joinIndexes(this.edge, reports).filter((index) => bucket === undefined || index.bucket === bucket);
+    return { node: this.edge.node.self, indexes, missing };
+  }
+
+  /** The latest slow requests, `itemsMax` of each node at most. */
+  async slow(bucket: string | undefined, itemsMax: number): Promise<SlowReport> {
+    const { reports, missing } = await this.gather("slow", itemsMax, bucket);
+    const all = reports.flatMap((report) => report.requests);
+    const requests = all.sort((one, other) => Date.parse(other.at) - Date.parse(one.at));
+    const skipped = reports.reduce((sum, report) => sum + report.skipped, 0);
+    return { node: this.edge.node.self, thresholdMs: this.edge.limits.slowRequestMs, requests, skipped, missing };
+  }
+
+  private async gather<Of extends Subject>(subject: Of, itemsMax: number, bucket?: string) {
+    const { self, peers } = this.edge.node;
+    const question = { subject, bucket, itemsMax };
+    const others = peers.members().filter(({ node }) => node !== self);
+    const answers = await Promise.all(
+      others.map(({ node }) => new Promise<PeerAnswer>((done) => peers.ask(node, question, PEER_TIMEOUT_MS, done))),
+    );
+    const reports = [this.own(question) as ReportOf<Of>];
+    const missing: Missing[] = [];
+    for (const [index, { node }] of others.entries()) {
+      const answer = answers[index] as PeerAnswer;
+      const report = "json" in answer ? parseReport(SUBJECTS[subject], answer.json) : undefined;
+      if (report !== undefined) reports.push(report as ReportOf<Of>);
+      else missing.push({ node, why: "json" in answer ? "unable" : answer.missing, downMs: this.history.downMs(node) });
+    }
+    return { reports, missing };
+  }
+
+  /** This node's own report, or undefined if a later release has asked for a subject that this one does not have. */
+  private own({ subject, bucket, itemsMax }: PeerQuestion): ReportOf<Subject> | undefined {
+    if (subject === "vitals") return this.vitals(itemsMax);
+    if (subject === "slow") return this.edge.slowLog.report(bucket, itemsMax);
+    if (subject === "top") return this.edge.reports.top();
+    if (subject === "indexes") return ownIndexes(this.edge, bucket);
+    return subject === "conflicts" ? this.edge.reports.conflicts(bucket, itemsMax) : undefined;
+  }
+
+  /**
+   * This node's vitals. They name few members, so that the reports of all nodes together do not grow with the square of
+   * their number.
+   */
+  private vitals(secondsMax: number): Vitals {
+    const { reports } = this.edge;
+    const cluster = reports.cluster();
+    const picked: object = Object.fromEntries(Object.entries(cluster).filter(([field]) => field in VITALS.shape));
+    const nodes = cluster.nodes.filter(({ node, state }) => node === cluster.self || state === "down");
+    return { ...(picked as Vitals), nodes, freeBytes: reports.roomBytes(), seconds: this.history.last(secondsMax) };
+  }
+}
+
+/** Parses a peer's report. Returns undefined if the peer has no such report, or one of another form. */
+function parseReport(schema: ZodType, json: string): unknown {
+  try {
+    return schema.safeParse(JSON.parse(json)).data;
+  } catch {
+    return undefined;
+  }
+}

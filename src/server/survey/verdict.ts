@@ -1,0 +1,348 @@
+/**
+ * The verdict: one sentence that says whether all is well and, if not, what is wrong at which node and which command
+ * helps. It is a pure function of the nodes' reports, so that `murmur status` and a web page can say the same.
+ */
+
+import type { ClusterStatus, RingStatus } from "../../api/reports/reports.js";
+import { DEFAULT_LIMITS } from "../../core/config/limits.js";
+import { type MissingCopies, missingCopiesText } from "../../core/ring/missing-copies.js";
+import { counted, duration, grouped, list } from "../../util/words.js";
+
+type Troubles =
+  | "phase"
+  | "change"
+  | "refusing"
+  | "waitsFor"
+  | "disk"
+  | "certificateEnds"
+  | "dataLoss"
+  | "deadRecordGrowth"
+  | "differences"
+  | "missingCopies"
+  | "waiting"
+  | "clockSkewMsMax";
+
+/** What the verdict reads of a node's `/v1/cluster`. Nodes of earlier releases lack some of the optional fields. */
+export interface NodeReport
+  extends Pick<ClusterStatus, "self" | "version" | "clockMs">,
+    Partial<Pick<ClusterStatus, Troubles>> {
+  readonly nodes: readonly Pick<ClusterStatus["nodes"][number], "node" | "state" | "rebuilding" | "clockOffsetMs">[];
+  readonly hints?: readonly { readonly node: string; readonly hints: number }[] | undefined;
+}
+
+export interface Finding {
+  /** The level is `error` if requests fail or data are lost, and `warning` if that has not happened yet. */
+  readonly level: "error" | "warning";
+  readonly kind:
+    | "down"
+    | "data-loss"
+    | "cut-off"
+    | "clock"
+    | "disk"
+    | "certificate"
+    | "authority"
+    | "not-ready"
+    | "change"
+    | "copies"
+    | "settings"
+    | "edits"
+    | "levels"
+    | "hints"
+    | "dead-records"
+    | "versions";
+  readonly nodes: readonly string[];
+  /** What is wrong and what helps. The sentence has the command in backticks. */
+  readonly sentence: string;
+  readonly command: string;
+}
+
+export interface Verdict {
+  readonly level: "ok" | Finding["level"];
+  /** The sentence of the worst finding, or one that says that all is well. */
+  readonly sentence: string;
+  readonly command: string | undefined;
+  /** All findings, the worst first. */
+  readonly findings: readonly Finding[];
+}
+
+type Reports = readonly [NodeReport, ...NodeReport[]];
+
+const DAY_MS = 86_400_000;
+/**
+ * How many days before its expiry a certificate is reported, as in the alerts. A new certificate authority takes
+ * longer, because every client needs it.
+ */
+const WARNING_DAYS = { certificate: 21, authority: 60 };
+/** More nodes are only counted, so that the sentence stays one. */
+const NAMED_MAX = 6;
+
+/**
+ * Judges the `reports` of all nodes that have answered. The first report tells what is known of the other nodes.
+ * `placements` are as in `/v1/ring`. Without them the verdict does not say how nodes that are down affect requests.
+ * `others` are findings that the caller has from elsewhere.
+ */
+export function verdictOf(
+  reports: Reports,
+  placements?: RingStatus["placements"],
+  others: readonly Finding[] = [],
+): Verdict {
+  const [view] = reports;
+  const silent = view.nodes.map(({ node }) => node).filter((id) => !reports.some(({ self }) => self === id));
+  const down = silent.filter((id) => 2 * reports.filter((report) => misses(report, id)).length >= reports.length);
+  const unasked = silent.filter((id) => !down.includes(id));
+  const clocks = clocksOf(reports, unasked);
+  const waiting = waitingOf(reports, [...down, ...clocks.flatMap(({ nodes }) => nodes)]);
+  const all = [
+    ...downOf(down, [...waiting.keys()], reports, placements),
+    ...lossOf(reports),
+    ...endsOf(reports, "authority"),
+    ...endsOf(reports, "certificate"),
+    ...cutOf(reports, down),
+    ...clocks,
+    ...disksOf(reports),
+    ...notReadyOf(waiting),
+    ...changeOf(reports),
+    ...copiesOf(reports),
+    ...settingsOf(reports),
+    ...hintsOf(reports, down),
+    ...deadRecordsOf(reports),
+    ...versionsOf(reports),
+    ...others,
+  ];
+  const findings = (["error", "warning"] as const).flatMap((level) => all.filter((each) => each.level === level));
+  const [worst] = findings;
+  if (worst !== undefined) return { level: worst.level, sentence: worst.sentence, command: worst.command, findings };
+  const count = view.nodes.length;
+  const sentence =
+    unasked.length === 0
+      ? `All is well: ${count === 1 ? "the node is" : `all ${count} nodes are`} up and ready.`
+      : `All is well as far as ${view.self} knows, but ${named(unasked)} could not be asked from here.`;
+  return { level: "ok", sentence, command: undefined, findings };
+}
+
+function misses({ nodes }: NodeReport, id: string): boolean {
+  return nodes.some(({ node, state }) => node === id && state === "down");
+}
+
+function downOf(
+  down: readonly string[],
+  notReady: readonly string[],
+  reports: Reports,
+  placements: RingStatus["placements"] | undefined,
+): Finding[] {
+  if (down.length === 0) return [];
+  // A partition has owners for each replication, and in a change for both layouts. It counts once.
+  const partitions = placements?.[0]?.owners.map((_, partition) =>
+    placements.map(({ owners }) => owners[partition] ?? []),
+  );
+  const withoutQuorum = (away: readonly string[]) => {
+    const lacksQuorum = (owners: readonly string[]) =>
+      2 * owners.filter((id) => !away.includes(id)).length <= owners.length;
+    return partitions?.filter((sets) => sets.some(lacksQuorum)).length ?? 0;
+  };
+  const short = withoutQuorum(down);
+  const unsure = withoutQuorum([...down, ...notReady]);
+  let effect = partitions === undefined ? "" : ", but every key still answers at QUORUM";
+  if (unsure > 0) effect = `, and QUORUM may fail while ${subject(notReady)} not ready`;
+  if (short > 0) effect = `, so QUORUM fails in ${grouped(short)} of ${grouped(partitions?.length ?? 0)} partitions`;
+  const hints = hintsFor(reports, down);
+  const kept = hints === 0 ? "" : ` (${writes(hints)} for ${down.length === 1 ? "it" : "them"})`;
+  const start = `run \`murmur node ${down[0]}\` on its host${down.length === 1 ? "" : ", and so on"}`;
+  // No other change can be staged while one is under way.
+  const spare = reports[0].change === undefined ? reports[0].waiting?.[0] : undefined;
+  const replace = `if ${down[0]} is lost for good, \`murmur layout replace ${down[0]} ${spare}\` stages the waiting ${spare} in its place`;
+  const remedy = spare === undefined ? start : `${replace}; otherwise ${start}`;
+  return [finding(unsure > 0 ? "error" : "warning", "down", down, `${subject(down)} down${kept}${effect}: ${remedy}`)];
+}
+
+function lossOf(reports: Reports): Finding[] {
+  const loss = reports.find(({ dataLoss }) => dataLoss !== undefined)?.dataLoss;
+  if (loss === undefined) return [];
+  const what = `Writes may be lost in ${counted(loss.partitions, "partition")}, with the disks of ${named(loss.nodes)}`;
+  const remedy = "write again what a backup still has, then run `murmur accept-data-loss`";
+  return [finding("error", "data-loss", loss.nodes, `${what}: ${remedy}`)];
+}
+
+/** Nodes that run, but do not reach each other. The one with the most such peers is named first. */
+function cutOf(reports: Reports, down: readonly string[]): Finding[] {
+  const running = reports[0].nodes.map(({ node }) => node).filter((id) => !down.includes(id));
+  const missed = new Map(running.map((id) => [id, new Set<string>()]));
+  for (const { self, nodes } of reports) {
+    for (const { node } of nodes.filter(({ node, state }) => state === "down" && missed.has(node))) {
+      missed.get(self)?.add(node);
+      missed.get(node)?.add(self);
+    }
+  }
+  const [id, peers] = [...missed].sort(([, a], [, b]) => b.size - a.size)[0] ?? [];
+  if (id === undefined || peers === undefined || peers.size === 0) return [];
+  const level = 2 * peers.size >= running.length ? "error" : "warning";
+  const remedy = "check the network between their peer ports, and their files with `murmur config check`";
+  return [finding(level, "cut-off", [id], `${id} runs, but is cut off from ${named([...peers])}: ${remedy}`)];
+}
+
+/**
+ * Reports clocks that are off. A node finds that out by itself, but for a node that was not asked, only the offset is
+ * known.
+ */
+function clocksOf(reports: Reports, unasked: readonly string[]): Finding[] {
+  const [view] = reports;
+  const { clockSkewMsMax = DEFAULT_LIMITS.clockSkewMsMax } = view;
+  const offsetOf = (id: string) => view.nodes.find(({ node }) => node === id)?.clockOffsetMs ?? 0;
+  const isFar = (id: string) => view.refusing === undefined && Math.abs(offsetOf(id)) > clockSkewMsMax;
+  const refusing = idsOf(reports, (report) => report.refusing !== undefined);
+  const off = [...refusing, ...unasked.filter(isFar)];
+  if (off.length === 0) return [];
+  const what = off.length === 1 ? `The clock of ${off[0]} is off` : `The clocks of ${named(off)} are off`;
+  const effect = refusing.length === 0 ? "" : `, so ${off.length === 1 ? "it refuses" : "they refuse"} requests`;
+  const remedy = "set the time there with NTP, and `murmur health` says when all are ready again";
+  return [finding(refusing.length === 0 ? "warning" : "error", "clock", off, `${what}${effect}: ${remedy}`)];
+}
+
+function disksOf(reports: Reports): Finding[] {
+  return (["full", "low"] as const).flatMap((state) => {
+    const ids = idsOf(reports, ({ disk }) => disk === state);
+    if (ids.length === 0) return [];
+    const disks = ids.length === 1 ? `The disk of ${ids[0]} is` : `The disks of ${named(ids)} are`;
+    const what = state === "full" ? "full, so only deletes are accepted there" : "getting full";
+    const remedy = `make room, and \`murmur buckets ${ids[0]}\` on its host shows what takes it`;
+    return finding(state === "full" ? "error" : "warning", "disk", ids, `${disks} ${what}: ${remedy}`);
+  });
+}
+
+function endsOf(reports: Reports, kind: "certificate" | "authority"): Finding[] {
+  const nowMs = reports[0].clockMs;
+  const endOf = ({ certificateEnds }: NodeReport) => {
+    const { nodeMs = Number.POSITIVE_INFINITY, authorityMs = Number.POSITIVE_INFINITY } = certificateEnds ?? {};
+    // A certificate that ends with its authority cannot be renewed, so only the authority is told.
+    return kind === "authority" ? authorityMs : nodeMs < authorityMs ? nodeMs : Number.POSITIVE_INFINITY;
+  };
+  const ids = idsOf(reports, (report) => endOf(report) < nowMs + WARNING_DAYS[kind] * DAY_MS);
+  if (ids.length === 0) return [];
+  const endMs = Math.min(...reports.map(endOf));
+  const when = `${endMs < nowMs ? "has expired" : "expires"} on ${new Date(endMs).toISOString().slice(0, 10)}`;
+  const first = ids.length === 1 ? `The certificate of ${ids[0]}` : `The first of the certificates of ${named(ids)}`;
+  const text =
+    kind === "authority"
+      ? `The certificate authority of ${named(ids)} ${when}: begin to replace it with \`murmur certs --new-ca\` where ca.key is`
+      : `${first} ${when}: run \`murmur certs\` where ca.key is, and copy what it names`;
+  return [finding(endMs < nowMs ? "error" : "warning", kind, ids, text)];
+}
+
+/** Why nodes are not ready, by their ids. The nodes in `told` are left out, because a worse finding names them. */
+function waitingOf(reports: Reports, told: readonly string[]): Map<string, string> {
+  const entries = reports[0].nodes.flatMap((seen) => {
+    const own = reports.find(({ self }) => self === seen.node);
+    const { rebuilding = 0 } = own?.nodes.find(({ node }) => node === seen.node) ?? seen;
+    const reason = own?.waitsFor ?? (rebuilding > 0 ? `it is fetching ${counted(rebuilding, "partition")}` : undefined);
+    return reason === undefined || told.includes(seen.node) ? [] : [[seen.node, reason] as const];
+  });
+  return new Map(entries);
+}
+
+function notReadyOf(waiting: ReadonlyMap<string, string>): Finding[] {
+  const [first] = waiting;
+  if (first === undefined) return [];
+  const ids = [...waiting.keys()];
+  const reason = ids.length === 1 ? first[1] : first.join(": ");
+  const remedy = "stop no other node until `murmur health` says that all are ready";
+  return [finding("warning", "not-ready", ids, `${subject(ids)} not ready (${reason}): ${remedy}`)];
+}
+
+function changeOf(reports: Reports): Finding[] {
+  const phase = reports.find((report) => report.phase !== undefined)?.phase;
+  if (phase === undefined) return [];
+  const remedy = "stop no node until it is done, and `murmur layout status` shows how far it has come";
+  return [finding("warning", "change", [], `The layout is changing (phase ${phase}): ${remedy}`)];
+}
+
+function copiesOf(reports: Reports): Finding[] {
+  const ids = idsOf(reports, ({ missingCopies = [] }) => missingCopies.length > 0);
+  const [first] = reports.flatMap(({ missingCopies = [] }) => missingCopies);
+  if (first === undefined) return [];
+  const file = ids.includes(reports[0].self) ? "The cluster file" : `The cluster file of ${named(ids)}`;
+  return [finding("warning", "copies", ids, `${file} ${missingCopiesText(first as MissingCopies)}`)];
+}
+
+function settingsOf(reports: Reports): Finding[] {
+  const { self = "", differences: [first] = [] } = reports.find(({ differences }) => differences?.length) ?? {};
+  if (first === undefined) return [];
+  const remedy = "give all nodes the same file, which `murmur config check` reads, and restart those that had another";
+  const what = `${self} and ${first.node} differ in the setting ${first.field}`;
+  return [finding("warning", "settings", [self, first.node], `${what}: ${remedy}`)];
+}
+
+/** Hints for nodes that are up. */
+function hintsOf(reports: Reports, down: readonly string[]): Finding[] {
+  const targets = new Set(
+    reports.flatMap(({ hints = [] }) => hints.flatMap((each) => (each.hints > 0 ? each.node : []))),
+  );
+  const ids = reports[0].nodes.map(({ node }) => node).filter((id) => targets.has(id) && !down.includes(id));
+  if (ids.length === 0) return [];
+  const what = `${subject(ids)} catching up, and ${writes(hintsFor(reports, ids))} for ${ids.length === 1 ? "it" : "them"}`;
+  return [finding("warning", "hints", ids, `${what}: \`murmur hints --wait\` returns when all are delivered`)];
+}
+
+function hintsFor(reports: Reports, ids: readonly string[]): number {
+  const all = reports.flatMap(({ hints = [] }) => hints);
+  return all.reduce((sum, { node, hints }) => sum + (ids.includes(node) ? hints : 0), 0);
+}
+
+/** The node with the most dead records speaks for all at which they grow. */
+function deadRecordsOf(reports: Reports): Finding[] {
+  const growing = reports.flatMap(({ self, deadRecordGrowth }) =>
+    deadRecordGrowth ? { self, ...deadRecordGrowth } : [],
+  );
+  const [worst] = growing.sort((a, b) => b.records - a.records);
+  if (worst === undefined) return [];
+  const what = `Tombstones and expired values have grown for ${duration(worst.forMs / 1000)}, to ${grouped(worst.records)} at ${worst.self}`;
+  return [
+    finding(
+      "warning",
+      "dead-records",
+      growing.map(({ self }) => self),
+      `${what}, because ${worst.because}`,
+    ),
+  ];
+}
+
+function versionsOf(reports: Reports): Finding[] {
+  const versions = [...new Set(reports.map(({ version }) => version))];
+  if (versions.length === 1) return [];
+  const [newest, ...older] = versions.sort((a, b) => b.localeCompare(a, "en", { numeric: true }));
+  const groups = older.map((each) => `${each} on ${named(idsOf(reports, ({ version }) => version === each))}`);
+  const ids = idsOf(reports, ({ version }) => version !== newest);
+  const what = `The versions are mixed, with ${groups.join(", ")} beside ${newest}`;
+  return [
+    finding("warning", "versions", ids, `${what}: upgrade ${ids[0]} when \`murmur ok-to-stop ${ids[0]}\` agrees`),
+  ];
+}
+
+/** Makes a finding. Its command is the last text in backticks, since a reason from a node may have others before it. */
+export function finding(
+  level: Finding["level"],
+  kind: Finding["kind"],
+  nodes: readonly string[],
+  text: string,
+): Finding {
+  return { level, kind, nodes, sentence: `${text}.`, command: text.split("`").at(-2) ?? "" };
+}
+
+/** The nodes whose reports fit, in the order of the cluster file. */
+function idsOf(reports: Reports, fits: (report: NodeReport) => boolean): string[] {
+  const ids = new Set(reports.filter(fits).map(({ self }) => self));
+  return reports[0].nodes.map(({ node }) => node).filter((id) => ids.has(id));
+}
+
+/** `n1`, `n1, n2 and n3` */
+export function named(ids: readonly string[]): string {
+  const words = ids.length > NAMED_MAX ? [...ids.slice(0, NAMED_MAX - 1), `${ids.length - NAMED_MAX + 1} more`] : ids;
+  return list(words);
+}
+
+function subject(ids: readonly string[]): string {
+  return `${named(ids)} ${ids.length === 1 ? "is" : "are"}`;
+}
+
+function writes(count: number): string {
+  return `${counted(count, "write")} ${count === 1 ? "waits" : "wait"}`;
+}
