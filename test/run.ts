@@ -49,6 +49,7 @@ const TOGETHER = [
     "core/rebalance",
     "core/replica",
     "sim",
+    "sim/walks",
   ],
   ["server/edge", "server/http", "server/redis", "server", "cluster/extremes", "client"],
   ["cli", "server/merge-function", "server/cluster-file", "testing"],

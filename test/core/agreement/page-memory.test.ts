@@ -12,8 +12,8 @@ import { KnownChanges } from "../../../src/core/crdt/known-changes.js";
 import { encodeRow } from "../../../src/core/replica/rows.js";
 import type { Reply, Request } from "../../../src/core/rpc/messages.js";
 import { SimMeter } from "../../../src/sim/meter.js";
-import { ringOf } from "../../../src/sim/walk-node.js";
 import { NO_BYTES } from "../../../src/util/bytes.js";
+import { ringOf } from "../../sim/walks/walk-node.js";
 import { idOf } from "./busy-cluster.js";
 
 const limits = DEFAULT_LIMITS;

@@ -1,6 +1,6 @@
 /**
  * Defects of agreements. Most are mistakes that others have made. The walk over
- * interleavings (src/sim/agreement-walk.ts) must kill those that name no test.
+ * interleavings (test/sim/walks/agreement-walk.ts) must kill those that name no test.
  */
 
 import type { Mutant } from "./mutant.js";

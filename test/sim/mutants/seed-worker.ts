@@ -10,24 +10,26 @@ export interface Trial {
   readonly walk: Walk | undefined;
 }
 
+/** The modules by their paths in a build. */
 interface Modules {
-  "transaction-walk.js": typeof import("../../../src/sim/transaction-walk.js");
-  "agreement-walk.js": typeof import("../../../src/sim/agreement-walk.js");
-  "script/draw.js": typeof import("../../../src/sim/script/draw.js");
-  "simulation.js": typeof import("../../../src/sim/simulation.js");
+  "test/sim/walks/transaction-walk.js": typeof import("../walks/transaction-walk.js");
+  "test/sim/walks/agreement-walk.js": typeof import("../walks/agreement-walk.js");
+  "src/sim/script/draw.js": typeof import("../../../src/sim/script/draw.js");
+  "src/sim/simulation.js": typeof import("../../../src/sim/simulation.js");
 }
 
 const folder: string = workerData;
-const moduleOf = <File extends keyof Modules>(file: File) => load<Modules[File]>(join(folder, "src", "sim", file));
+const moduleOf = <File extends keyof Modules>(file: File) => load<Modules[File]>(join(folder, file));
 
 parentPort?.on("message", async (trial: Trial) => parentPort?.postMessage(await failureOf(trial)));
 
 async function failureOf({ seed, walk }: Trial): Promise<string | undefined> {
-  if (walk === "transactions") return (await moduleOf("transaction-walk.js")).walkTransactions(seed).fault;
+  if (walk === "transactions")
+    return (await moduleOf("test/sim/walks/transaction-walk.js")).walkTransactions(seed).fault;
   if (walk === "agreement") {
-    const { walkAgreement } = await moduleOf("agreement-walk.js");
+    const { walkAgreement } = await moduleOf("test/sim/walks/agreement-walk.js");
     return walkAgreement(seed, { nodes: 3 }) ?? walkAgreement(seed, { nodes: 5 });
   }
-  const { drawScript } = await moduleOf("script/draw.js");
-  return (await moduleOf("simulation.js")).simulate(drawScript(seed)).failure;
+  const { drawScript } = await moduleOf("src/sim/script/draw.js");
+  return (await moduleOf("src/sim/simulation.js")).simulate(drawScript(seed)).failure;
 }

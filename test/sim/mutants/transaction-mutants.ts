@@ -9,7 +9,7 @@ const JUDGE = "core/agreement/agreed-change.js";
 const RULES = "core/agreement/agreed-rules.js";
 const SINGLE = "core/agreement/agreement.js";
 
-/** The walk over transactions (src/sim/transaction-walk.ts) must kill these, unless they name a test. */
+/** The walk over transactions (test/sim/walks/transaction-walk.ts) must kill these, unless they name a test. */
 export const TRANSACTION_MUTANTS: readonly Mutant[] = [
   {
     name: "checks-are-not-locked",

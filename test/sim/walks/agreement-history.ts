@@ -3,14 +3,14 @@
  * agreement-walk.ts.
  */
 
-import { type Agreed, agreed } from "../core/crdt/agreed.js";
-import { type Context, EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
-import { namesIn, PAGE_NAME_BYTES } from "../core/crdt/id-page.js";
-import { ID_BYTES } from "../core/crdt/operation.js";
-import { compareStamps, type Stamp } from "../core/crdt/stamp.js";
-import type { NodeId } from "../core/ports.js";
-import type { Entry } from "../core/rpc/messages.js";
-import { bytesToMapKey, compareBytes } from "../util/bytes.js";
+import { type Agreed, agreed } from "../../../src/core/crdt/agreed.js";
+import { type Context, EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
+import { namesIn, PAGE_NAME_BYTES } from "../../../src/core/crdt/id-page.js";
+import { ID_BYTES } from "../../../src/core/crdt/operation.js";
+import { compareStamps, type Stamp } from "../../../src/core/crdt/stamp.js";
+import type { NodeId } from "../../../src/core/ports.js";
+import type { Entry } from "../../../src/core/rpc/messages.js";
+import { bytesToMapKey, compareBytes } from "../../../src/util/bytes.js";
 
 interface Operation {
   readonly serial: number;

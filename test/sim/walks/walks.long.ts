@@ -1,8 +1,8 @@
 /** Many more walks than the short tests take. The mutants of agreement and of transactions show what walks find. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { walkAgreement } from "../../src/sim/agreement-walk.js";
-import { walkTransactions } from "../../src/sim/transaction-walk.js";
+import { walkAgreement } from "./agreement-walk.js";
+import { walkTransactions } from "./transaction-walk.js";
 
 test("thousands of walks over an agreement show no violation", () => {
   for (let seed = 1; seed <= 1000; seed++) {

@@ -3,26 +3,26 @@
  * stand-ins for all that is around them.
  */
 
-import { AgreedCells } from "../core/agreement/agreed-cells.js";
-import { AGREEMENT, settle } from "../core/agreement/agreement.js";
-import { AgreementJoin } from "../core/agreement/agreement-join.js";
-import { AnswerTimes } from "../core/agreement/answer-times.js";
-import { GatheredRounds } from "../core/agreement/gathered-rounds.js";
-import { IdPages } from "../core/agreement/id-pages.js";
-import { BackupHold } from "../core/agreement/transactions/backup-hold.js";
-import { DEFAULT_LIMITS, type Limits } from "../core/config/limits.js";
-import type { CoordinatorParts } from "../core/coordinator/coordinator.js";
-import { quorumOf } from "../core/coordinator/quorum.js";
-import { type AnyLattice, latticeNamed } from "../core/crdt/registry.js";
-import type { Stamp } from "../core/crdt/stamp.js";
-import type { Cancel, NodeId, World } from "../core/ports.js";
-import { Acceptor, ALL_AGREEMENTS } from "../core/replica/acceptor.js";
-import { AcceptorStatus } from "../core/replica/acceptor-status.js";
-import { encodeRecord, stateOfRecord } from "../core/replica/rows.js";
-import type { Merge, Reply, Request, RowAnswer } from "../core/rpc/messages.js";
-import { assert } from "../util/assert.js";
-import { happens, type Random } from "../util/seeded-random.js";
-import { SimMeter } from "./meter.js";
+import { AgreedCells } from "../../../src/core/agreement/agreed-cells.js";
+import { AGREEMENT, settle } from "../../../src/core/agreement/agreement.js";
+import { AgreementJoin } from "../../../src/core/agreement/agreement-join.js";
+import { AnswerTimes } from "../../../src/core/agreement/answer-times.js";
+import { GatheredRounds } from "../../../src/core/agreement/gathered-rounds.js";
+import { IdPages } from "../../../src/core/agreement/id-pages.js";
+import { BackupHold } from "../../../src/core/agreement/transactions/backup-hold.js";
+import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js";
+import type { CoordinatorParts } from "../../../src/core/coordinator/coordinator.js";
+import { quorumOf } from "../../../src/core/coordinator/quorum.js";
+import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.js";
+import type { Stamp } from "../../../src/core/crdt/stamp.js";
+import type { Cancel, NodeId, World } from "../../../src/core/ports.js";
+import { Acceptor, ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
+import { AcceptorStatus } from "../../../src/core/replica/acceptor-status.js";
+import { encodeRecord, stateOfRecord } from "../../../src/core/replica/rows.js";
+import type { Merge, Reply, Request, RowAnswer } from "../../../src/core/rpc/messages.js";
+import { SimMeter } from "../../../src/sim/meter.js";
+import { assert } from "../../../src/util/assert.js";
+import { happens, type Random } from "../../../src/util/seeded-random.js";
 import type { WalkStorage } from "./walk-storage.js";
 
 const YES = () => true;

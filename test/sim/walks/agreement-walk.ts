@@ -11,18 +11,18 @@
  * decided states, the earlier one's ids are the beginning of the other's.
  */
 
-import { AgreedRead, writeAgreed } from "../core/agreement/agreement.js";
-import { DEFAULT_HEDGE } from "../core/config/cluster.js";
-import type { Limits } from "../core/config/limits.js";
-import { hereOf, locate } from "../core/coordinator/coordinator.js";
-import { planFor, quorumOf } from "../core/coordinator/quorum.js";
-import { EMPTY_CONTEXT } from "../core/crdt/causal-context.js";
-import type { Cancel, NodeId } from "../core/ports.js";
-import { stateOfRecord } from "../core/replica/rows.js";
-import type { Entry, Reply, Request } from "../core/rpc/messages.js";
-import { assert } from "../util/assert.js";
-import { utf8 } from "../util/bytes.js";
-import { below, happens, pick, type Random, SeededRandom, shuffled } from "../util/seeded-random.js";
+import { AgreedRead, writeAgreed } from "../../../src/core/agreement/agreement.js";
+import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
+import type { Limits } from "../../../src/core/config/limits.js";
+import { hereOf, locate } from "../../../src/core/coordinator/coordinator.js";
+import { planFor, quorumOf } from "../../../src/core/coordinator/quorum.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import type { Cancel, NodeId } from "../../../src/core/ports.js";
+import { stateOfRecord } from "../../../src/core/replica/rows.js";
+import type { Entry, Reply, Request } from "../../../src/core/rpc/messages.js";
+import { assert } from "../../../src/util/assert.js";
+import { utf8 } from "../../../src/util/bytes.js";
+import { below, happens, pick, type Random, SeededRandom, shuffled } from "../../../src/util/seeded-random.js";
 import { AgreementHistory } from "./agreement-history.js";
 import { DEADLINE_MS, LIMITS, ringOf, SKEW_MS, WalkNode } from "./walk-node.js";
 import { WalkStorage } from "./walk-storage.js";

@@ -1,7 +1,7 @@
 /** A few walks over transactions. walks.long.ts takes more, and mutants/transaction-mutants.ts shows what they find. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { walkTransactions } from "../../src/sim/transaction-walk.js";
+import { walkTransactions } from "./transaction-walk.js";
 
 test("walks over transactions have commits, and show no violation", () => {
   const results = [1, 2, 3, 4].map(walkTransactions);

@@ -3,23 +3,23 @@
  * and repeat a transaction under its name through other nodes while its first attempt may still be on its way.
  */
 
-import { writeAgreed } from "../core/agreement/agreement.js";
-import { versionIn } from "../core/agreement/transactions/own-rows.js";
-import { versionOf } from "../core/agreement/transactions/read-together.js";
+import { writeAgreed } from "../../../src/core/agreement/agreement.js";
+import { versionIn } from "../../../src/core/agreement/transactions/own-rows.js";
+import { versionOf } from "../../../src/core/agreement/transactions/read-together.js";
 import type {
   TransactionKey,
   TransactionWrite,
   TransactOutcome,
-} from "../core/agreement/transactions/transaction-api.js";
-import { Transactions } from "../core/agreement/transactions/transactions.js";
-import { Turns } from "../core/agreement/turns/turns.js";
-import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
-import { BODY_BYTES, ID_BYTES } from "../core/crdt/operation.js";
-import type { Stamp } from "../core/crdt/stamp.js";
-import type { Clock } from "../core/ports.js";
-import type { Condition } from "../core/rpc/agreement-messages.js";
-import { utf8 } from "../util/bytes.js";
-import { below, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
+} from "../../../src/core/agreement/transactions/transaction-api.js";
+import { Transactions } from "../../../src/core/agreement/transactions/transactions.js";
+import { Turns } from "../../../src/core/agreement/turns/turns.js";
+import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
+import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
+import type { Stamp } from "../../../src/core/crdt/stamp.js";
+import type { Clock } from "../../../src/core/ports.js";
+import type { Condition } from "../../../src/core/rpc/agreement-messages.js";
+import { utf8 } from "../../../src/util/bytes.js";
+import { below, happens, pick, type Random, shuffled } from "../../../src/util/seeded-random.js";
 import type { Operation, TransactionHistory } from "./transaction-history.js";
 import { DEADLINE_MS, type WalkNode } from "./walk-node.js";
 

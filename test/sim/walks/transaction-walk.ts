@@ -6,13 +6,21 @@
  * answers must be strictly serializable (transaction-history.ts).
  */
 
-import type { Limits } from "../core/config/limits.js";
-import { agreed } from "../core/crdt/agreed.js";
-import type { Cancel, NodeId } from "../core/ports.js";
-import { ALL_ROWS, stateOfRecord } from "../core/replica/rows.js";
-import type { Entry, Reply, Request } from "../core/rpc/messages.js";
-import { below, fraction, happens, pick, type Random, SeededRandom, shuffled } from "../util/seeded-random.js";
-import { SimClock } from "./clock.js";
+import type { Limits } from "../../../src/core/config/limits.js";
+import { agreed } from "../../../src/core/crdt/agreed.js";
+import type { Cancel, NodeId } from "../../../src/core/ports.js";
+import { ALL_ROWS, stateOfRecord } from "../../../src/core/replica/rows.js";
+import type { Entry, Reply, Request } from "../../../src/core/rpc/messages.js";
+import { SimClock } from "../../../src/sim/clock.js";
+import {
+  below,
+  fraction,
+  happens,
+  pick,
+  type Random,
+  SeededRandom,
+  shuffled,
+} from "../../../src/util/seeded-random.js";
 import { TransactionClients } from "./transaction-clients.js";
 import { TransactionHistory } from "./transaction-history.js";
 import { DEADLINE_MS, LIMITS, ringOf, SKEW_MS, type WalkHost, WalkNode } from "./walk-node.js";
@@ -174,8 +182,8 @@ class TransactionWalk implements WalkHost {
   }
 
   private runFor(durationMs: number): void {
-    const untilMs = this.clock.nowMs() + durationMs;
-    while (this.clock.nowMs() < untilMs && this.clock.step()) {
+    const deadlineMs = this.clock.nowMs() + durationMs;
+    while (this.clock.nowMs() < deadlineMs && this.clock.step()) {
       for (const node of this.nodes.values()) if (node.storage.isBusy && !this.flushing.has(node)) this.flushSoon(node);
     }
   }

@@ -1,8 +1,8 @@
 /**
  * The port Storage for walks (agreement-walk.ts). It has no clock: the walk decides when each commit ends.
  */
-import type { Row, Storage, StorageError, Write } from "../core/ports.js";
-import { bytesToMapKey, compareBytes } from "../util/bytes.js";
+import type { Row, Storage, StorageError, Write } from "../../../src/core/ports.js";
+import { bytesToMapKey, compareBytes } from "../../../src/util/bytes.js";
 
 /** A store whose commits become durable when the walk says so. */
 export class WalkStorage implements Storage {

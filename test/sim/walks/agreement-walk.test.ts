@@ -1,7 +1,7 @@
 /** A few walks over the interleavings of an agreement. The mutants in test/sim/mutants show what such walks find. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { walkAgreement } from "../../src/sim/agreement-walk.js";
+import { walkAgreement } from "./agreement-walk.js";
 
 const WALKS = 25;
 
