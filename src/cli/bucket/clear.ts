@@ -4,6 +4,7 @@
  * The keys of one page are deleted, and then that part of the bucket is listed again. Only this second listing decides
  * whether a key is gone, so the command cannot succeed while a key that it has seen is still there.
  */
+
 import { createInterface } from "node:readline";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { fixedCountOf, type Replication } from "../../core/config/cluster.js";
@@ -15,6 +16,7 @@ import { checkBucket } from "../arguments.js";
 import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
 import { askJson, type ClusterOptions, failureOf, openCluster } from "../connection/cluster.js";
 import { atLeastQuorum } from "../connection/default-level.js";
+import { pagesFrom } from "../connection/paging.js";
 import { backOff, type KeyPage, PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
@@ -128,13 +130,16 @@ class Clearing {
 
   async run(): Promise<void> {
     let after: string | undefined;
-    do {
-      const page = await this.requests.keys(this.bucket, after, this.level);
+    for await (const page of this.keyPages(undefined)) {
       await this.clearPage(after, page);
       this.batchDeletes = Math.min(2 * this.batchDeletes, BATCH_DELETES_MAX);
       this.share = Number(this.tokenAt(page.next)) / Number(TOKENS);
       after = page.next ?? undefined;
-    } while (after !== undefined);
+    }
+  }
+
+  private keyPages(after: string | undefined): AsyncGenerator<KeyPage> {
+    return pagesFrom(after, (next) => this.requests.keys(this.bucket, next, this.level));
   }
 
   private async clearPage(after: string | undefined, page: KeyPage): Promise<void> {
@@ -160,12 +165,10 @@ class Clearing {
   /** Those of `keys` that a listing from `after` up to the token `end` still has. */
   private async stillListed(keys: readonly Key[], after: string | undefined, end: bigint): Promise<readonly Key[]> {
     const listed = new Set<string>();
-    let next = after;
-    do {
-      const page = await this.requests.keys(this.bucket, next, this.level);
+    for await (const page of this.keyPages(after)) {
       for (const key of keysOf(page)) listed.add(JSON.stringify(key));
-      next = page.next ?? undefined;
-    } while (next !== undefined && this.tokenAt(next) <= end);
+      if (this.tokenAt(page.next) > end) break;
+    }
     return keys.filter((key) => listed.has(JSON.stringify(key)));
   }
 
@@ -184,8 +187,8 @@ class Clearing {
     const { bucket, level } = this;
     let failure: CommandFailure | undefined;
     for (let first = 0; first < keys.length; ) {
-      const request = (limit: string) => {
-        const some = keys.slice(first, first + Math.min(Number(limit), this.batchDeletes));
+      const request = (items: number) => {
+        const some = keys.slice(first, first + Math.min(items, this.batchDeletes));
         const writes = some.map((key) => ({ bucket, ...key, delete: true }));
         const body = Buffer.from(JSON.stringify({ writes, w: level, return: "minimal" }));
         const headers = { "Content-Type": "application/json" };
@@ -227,8 +230,8 @@ class Clearing {
     const path = partitionPath(this.bucket, key);
     let from: string | undefined;
     do {
-      const request = (limit: string) => {
-        const query = { from, limit: String(Math.min(Number(limit), BATCH_DELETES_MAX)), w: this.level };
+      const request = (items: number) => {
+        const query = { from, limit: String(Math.min(items, BATCH_DELETES_MAX)), w: this.level };
         return { method: "DELETE", path, query, isRepeatable: true } as const;
       };
       from = (await this.requests.ask<{ next: string | null }>(request, "rangeItemsMax")).next ?? undefined;

@@ -6,9 +6,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { equalJitterMs } from "../../util/backoff.js";
 import { CommandFailure, EXIT } from "../exit.js";
-import { type Cluster, type ClusterRequest, jsonOf, limitFromRefusal, problemFailure } from "./cluster.js";
+import { type Cluster, type ClusterRequest, jsonOf, problemFailure } from "./cluster.js";
+import { SizedRequests } from "./paging.js";
 
-const PAGE_ITEMS = 1000;
 const ATTEMPTS_MAX = 8;
 const BACKOFF = { backoffMs: 100, backoffMsMax: Number.POSITIVE_INFINITY };
 
@@ -21,24 +21,17 @@ export interface KeyPage {
 }
 
 export class PatientRequests {
-  private itemsMax = PAGE_ITEMS;
+  private readonly sized: SizedRequests;
 
-  constructor(private readonly cluster: Cluster) {}
+  constructor(cluster: Cluster) {
+    this.sized = new SizedRequests(cluster);
+  }
 
-  /**
-   * Sends a request, and returns the JSON of its answer. `request` gets the number of items to ask for, which becomes
-   * lower when a node refuses so many because of its limit `limitName`.
-   */
-  async ask<Body>(request: (limit: string) => ClusterRequest, limitName: string): Promise<Body> {
+  /** Like `SizedRequests.ask`, but returns the JSON of the answer. */
+  async ask<Body>(request: (items: number) => ClusterRequest, limitName: string): Promise<Body> {
     for (let attempt = 1; ; attempt++) {
       try {
-        const asked = this.itemsMax;
-        const answer = await this.cluster.ask(request(String(asked)));
-        const nodeLimit = answer.status === 200 ? undefined : limitFromRefusal(answer, limitName);
-        if (nodeLimit !== undefined && nodeLimit < asked) {
-          this.itemsMax = Math.min(this.itemsMax, nodeLimit);
-          continue;
-        }
+        const answer = await this.sized.ask(request, limitName);
         if (answer.status !== 200) throw problemFailure(answer);
         return jsonOf(answer) as Body;
       } catch (error) {
@@ -53,7 +46,10 @@ export class PatientRequests {
 
   keys(bucket: string, after: string | undefined, level: string | undefined): Promise<KeyPage> {
     const path = `/v1/buckets/${bucket}/keys`;
-    return this.ask((limit) => ({ method: "GET", path, query: { limit, after, r: level } }), "listKeysMax");
+    return this.ask(
+      (items) => ({ method: "GET", path, query: { limit: String(items), after, r: level } }),
+      "listKeysMax",
+    );
   }
 }
 

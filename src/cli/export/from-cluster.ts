@@ -188,7 +188,8 @@ class BucketReader {
 
   private cells(key: string, from: string | undefined) {
     const path = partitionPath(this.bucket, key);
-    const request = (limit: string) => ({ method: "GET", path, query: { limit, from, r: this.level } }) as const;
+    const request = (items: number) =>
+      ({ method: "GET", path, query: { limit: String(items), from, r: this.level } }) as const;
     return this.requests.ask<{ cells: readonly { sort: string }[]; next: string | null }>(request, "rangeItemsMax");
   }
 
@@ -198,12 +199,12 @@ class BucketReader {
       const body = (reads: readonly Address[]) =>
         Buffer.from(JSON.stringify({ reads, r: this.level, merge: "never", details: true }));
       const { results } = await this.requests.ask<{ results: readonly ReadResult[] }>(
-        (limit) => ({
+        (items) => ({
           method: "POST",
           path: "/v1/batch",
           isRepeatable: true,
           headers: { "Content-Type": "application/json" },
-          body: body(left.slice(0, Number(limit))),
+          body: body(left.slice(0, items)),
         }),
         "batchItemsMax",
       );

@@ -1,9 +1,11 @@
 /**
  * `murmur delete`: one key or cell, many keys, or all cells of a key.
  */
+
 import { keyPath, partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { askJson, type Cluster, problemFailure } from "../connection/cluster.js";
+import { pagesFrom } from "../connection/paging.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { textOfWord } from "../output/one-line.js";
 import { counted, printJson, say, shown } from "../output/terminal.js";
@@ -73,7 +75,7 @@ async function removeMany(bucket: string, words: readonly string[], options: Del
   const removeEach = options.cells ? removeCells : removeKey;
   let deleted = 0;
   try {
-    for await (const keys of keyBatchesOf(keysOf(words), { keysMax: KEYS_AT_ONCE })) {
+    for await (const keys of keyBatchesOf(keysOf(words), { itemsMax: KEYS_AT_ONCE })) {
       const outcomes = await Promise.allSettled(keys.map((key) => removeEach(cluster, bucket, key, options)));
       deleted += outcomes.filter(({ status }) => status === "fulfilled").length;
       for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
@@ -110,14 +112,10 @@ async function removeCells(cluster: Cluster, bucket: string, key: string, option
   const { to, prefix, consistency: w, timeout } = options;
   const request = { method: "DELETE", isRepeatable: true, path: partitionPath(bucket, key) } as const;
   let deleted = 0;
-  let { from } = options;
+  const deletePage = (from: string | undefined): Promise<{ deleted: number; next: string | null }> =>
+    askJson(cluster, { ...request, query: { from, to, prefix, w, timeout } });
   try {
-    do {
-      const query = { from, to, prefix, w, timeout };
-      const page = await askJson<{ deleted: number; next: string | null }>(cluster, { ...request, query });
-      deleted += page.deleted;
-      from = page.next ?? undefined;
-    } while (from !== undefined);
+    for await (const page of pagesFrom(options.from, deletePage)) deleted += page.deleted;
   } catch (error) {
     if (error instanceof CommandFailure && deleted > 0)
       say(`${counted(deleted, "cell")} deleted so far; the same command deletes the rest`);

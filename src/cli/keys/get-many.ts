@@ -10,18 +10,19 @@ import { parseDurationMs } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
 import {
   type Cluster,
+  type ClusterRequest,
   type ClusterResponse,
   exitCodeOf,
   jsonOf,
-  limitFromRefusal,
   problemFailure,
 } from "../connection/cluster.js";
+import { SizedRequests } from "../connection/paging.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../output/one-line.js";
 import { print, printJson, say, shown } from "../output/terminal.js";
 import { ENVELOPE_TYPE, isTextType, openForKeys, type ReadOptions } from "./get-put.js";
-import { type BatchLimits, keyBatchesOf, keysOf } from "./given-keys.js";
+import { keyBatchesOf, keysOf } from "./given-keys.js";
 
 /** The result of one key in the answer to a batch. */
 interface Result {
@@ -35,8 +36,6 @@ interface Result {
   readonly detail?: string;
 }
 
-/** The most keys of one request. A node with a lower limit says so, and gets fewer. */
-const KEYS_MAX = 1000;
 /** The status of a value that did not fit into the answer of the batch. */
 const TOO_LARGE = 413;
 
@@ -55,9 +54,9 @@ export async function getMany(bucket: string, words: readonly string[], options:
   const cluster = await openForKeys(options);
   const exitCodes = new Set<ExitCode>();
   const worst = () => WORST_FIRST.find((exitCode) => exitCodes.has(exitCode)) ?? EXIT.ok;
-  const limits = { keysMax: KEYS_MAX };
-  for await (const keys of keyBatchesOf(keysOf(words), limits)) {
-    const results = await readBatch(cluster, bucket, keys, limits, options);
+  const requests = new SizedRequests(cluster);
+  for await (const keys of keyBatchesOf(keysOf(words), requests)) {
+    const results = await readBatch(requests, bucket, keys, options);
     for (const [index, key] of keys.entries()) {
       let result = results[index] as Result;
       if (result.status === TOO_LARGE || result.code === CLOCK_SKEW)
@@ -73,39 +72,35 @@ export async function getMany(bucket: string, words: readonly string[], options:
 
 /** Reads the keys in one request, or in several if the node's limit is lower. */
 async function readBatch(
-  cluster: Cluster,
+  requests: SizedRequests,
   bucket: string,
   keys: readonly string[],
-  limits: BatchLimits,
   options: ReadOptions,
 ): Promise<readonly Result[]> {
-  const answer = await sendBatch(cluster, bucket, keys, options);
-  const nodeLimit = limitFromRefusal(answer, "batchItemsMax");
-  if (nodeLimit === undefined || nodeLimit >= keys.length) return resultsOf(answer, keys.length);
-  limits.keysMax = nodeLimit;
   const results: Result[] = [];
-  for (let first = 0; first < keys.length; first += nodeLimit) {
-    results.push(...(await readBatch(cluster, bucket, keys.slice(first, first + nodeLimit), limits, options)));
+  while (results.length < keys.length) {
+    const left = keys.slice(results.length);
+    const answer = await requests.ask(
+      (items) => batchOf(bucket, left.slice(0, items), options),
+      "batchItemsMax",
+      left.length,
+    );
+    results.push(...resultsOf(answer, Math.min(left.length, requests.itemsMax)));
   }
   return results;
 }
 
-function sendBatch(
-  cluster: Cluster,
-  bucket: string,
-  keys: readonly string[],
-  options: ReadOptions,
-): Promise<ClusterResponse> {
+function batchOf(bucket: string, keys: readonly string[], options: ReadOptions): ClusterRequest {
   const { consistency: r, hedge, merge, timeout } = options;
   const timeoutMs = timeout === undefined ? undefined : parseDurationMs(timeout);
   const reads = keys.map((key) => ({ bucket, key }));
-  return cluster.ask({
+  return {
     method: "POST",
     path: "/v1/batch",
     isRepeatable: true,
     headers: { "Content-Type": "application/json" },
     body: Buffer.from(JSON.stringify({ timeoutMs, partial: true, r, hedge, merge, reads })),
-  });
+  };
 }
 
 function resultsOf(answer: ClusterResponse, count: number): readonly Result[] {

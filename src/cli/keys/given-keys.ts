@@ -54,20 +54,16 @@ function checked(key: string, where: string): string {
   throw usage(`${where}${trouble}`);
 }
 
-export interface BatchLimits {
-  keysMax: number;
-}
-
 /** Groups keys into batches. `limits` may change between two batches. */
 export async function* keyBatchesOf(
   keys: AsyncIterable<string>,
-  limits: BatchLimits,
+  limits: { readonly itemsMax: number },
 ): AsyncGenerator<readonly string[]> {
   let batch: string[] = [];
   let bytes = 0;
   for await (const key of keys) {
     const keyBytes = Buffer.byteLength(key);
-    if (batch.length >= limits.keysMax || bytes + keyBytes > KEY_BYTES_MAX) {
+    if (batch.length >= limits.itemsMax || bytes + keyBytes > KEY_BYTES_MAX) {
       yield batch;
       batch = [];
       bytes = 0;

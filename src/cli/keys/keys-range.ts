@@ -9,6 +9,7 @@ import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { bucketNamed, sayIfUnknown } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterRequest } from "../connection/cluster.js";
+import { pagesFrom } from "../connection/paging.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { jsonLine, keyBeforeZero, keyLine, sortLine, wordFor } from "../output/one-line.js";
@@ -111,13 +112,9 @@ type Direction = Pick<Listing<Cell>, "from" | "request" | "resumeOption">;
 
 /** A node counts as many cells as it can in the time of one request, and says where to go on. */
 async function countCells(cluster: Cluster, request: (next: string | undefined) => ClusterRequest): Promise<number> {
+  const pages = pagesFrom(undefined, (next) => askJson<{ count: number; next: string | null }>(cluster, request(next)));
   let sum = 0;
-  let next: string | undefined;
-  do {
-    const page = await askJson<{ count: number; next: string | null }>(cluster, request(next));
-    sum += page.count;
-    next = page.next ?? undefined;
-  } while (next !== undefined);
+  for await (const { count } of pages) sum += count;
   return sum;
 }
 

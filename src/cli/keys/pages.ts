@@ -11,9 +11,9 @@ import {
   type ClusterRequest,
   type ClusterResponse,
   jsonOf,
-  limitFromRefusal,
   problemFailure,
 } from "../connection/cluster.js";
+import { pagesFrom, SizedRequests } from "../connection/paging.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { say } from "../output/terminal.js";
@@ -42,25 +42,25 @@ export interface Listing<Item> {
 interface Page<Item> {
   readonly items: readonly Item[];
   readonly keys64: readonly string[];
-  readonly next: string | undefined;
+  readonly next: string | null;
 }
 
-const PAGE_ITEMS = 1000;
-
 export async function printPages<Item>(cluster: Cluster, listing: Listing<Item>): Promise<ExitCode> {
-  const pages = new Pages(cluster, listing);
+  const requests = new SizedRequests(cluster);
   let left = limitOf(listing);
   let next: string | undefined;
   let isEmpty = listing.from === undefined;
+  const askPage = async (from: string | undefined): Promise<Page<Item>> =>
+    pageOf(await requests.ask((items) => listing.request(from, String(items)), listing.limitName, left), listing);
   try {
-    do {
-      const page = await pages.ask(next ?? listing.from, left);
+    for await (const page of pagesFrom(listing.from, askPage)) {
       const lines = [...page.items.map(listing.lineOf), ...(listing.linesOf64?.(page.keys64) ?? [])];
       await printLines(lines, listing.lineEnd);
       left -= lines.length;
       isEmpty &&= lines.length === 0;
-      next = page.next;
-    } while (next !== undefined && left > 0);
+      next = page.next ?? undefined;
+      if (left <= 0) break;
+    }
   } catch (error) {
     if (error instanceof CommandFailure && next !== undefined) say(`go on with ${listing.resumeOption(next)}`);
     throw error;
@@ -74,32 +74,12 @@ function limitOf({ limit }: Pick<Listing<never>, "limit">): number {
   return limit === undefined ? Number.POSITIVE_INFINITY : countOf("--limit", limit);
 }
 
-/** Requests pages of at most PAGE_ITEMS items, or fewer if the node's limit is lower. */
-class Pages<Item> {
-  private itemsMax = PAGE_ITEMS;
-
-  constructor(
-    private readonly cluster: Cluster,
-    private readonly listing: Listing<Item>,
-  ) {}
-
-  async ask(from: string | undefined, items: number): Promise<Page<Item>> {
-    const limit = Math.min(items, this.itemsMax);
-    const answer = await this.cluster.ask(this.listing.request(from, String(limit)));
-    const nodeLimit = limitFromRefusal(answer, this.listing.limitName);
-    if (nodeLimit === undefined || nodeLimit >= limit) return this.pageOf(answer);
-    this.itemsMax = nodeLimit;
-    return this.ask(from, items);
-  }
-
-  private pageOf(answer: ClusterResponse): Page<Item> {
-    if (answer.status !== 200) throw problemFailure(answer);
-    const { items: name } = this.listing;
-    type PageBody = { keys64?: string[]; next?: string | null } & Partial<Record<typeof name, Item[]>>;
-    const { [name]: items, keys64 = [], next } = jsonOf(answer) as PageBody;
-    if (Array.isArray(items) && next !== undefined) return { items, keys64, next: next ?? undefined };
-    throw new CommandFailure(EXIT.failure, `${answer.url} answered without ${name}: is it a murmur node?`);
-  }
+function pageOf<Item>(answer: ClusterResponse, { items: name }: Listing<Item>): Page<Item> {
+  if (answer.status !== 200) throw problemFailure(answer);
+  type PageBody = { keys64?: string[]; next?: string | null } & Partial<Record<typeof name, Item[]>>;
+  const { [name]: items, keys64 = [], next } = jsonOf(answer) as PageBody;
+  if (Array.isArray(items) && next !== undefined) return { items, keys64, next };
+  throw new CommandFailure(EXIT.failure, `${answer.url} answered without ${name}: is it a murmur node?`);
 }
 
 /** Waits while the reader of stdout is slow. */

@@ -1,0 +1,42 @@
+/**
+ * Work that needs several requests: following the pages of an answer, and keeping each request within a node's limit.
+ */
+
+import { type Cluster, type ClusterRequest, type ClusterResponse, limitFromRefusal } from "./cluster.js";
+
+/** The most items of one request, unless a node's limit is lower. */
+const ITEMS_MAX = 1000;
+
+/** Yields the pages from `first` on. Each is requested only when the one before it has been dealt with. */
+export async function* pagesFrom<Page extends { readonly next: string | null }>(
+  first: string | undefined,
+  ask: (from: string | undefined) => Promise<Page>,
+): AsyncGenerator<Page> {
+  let from = first;
+  do {
+    const page = await ask(from);
+    yield page;
+    from = page.next ?? undefined;
+  } while (from !== undefined);
+}
+
+export class SizedRequests {
+  /** It becomes lower when a node refuses so many items. */
+  itemsMax: number = ITEMS_MAX;
+
+  constructor(private readonly cluster: Cluster) {}
+
+  /** Asks for at most `wanted` items, and again for fewer if the node refuses because of its limit `limitName`. */
+  async ask(
+    request: (items: number) => ClusterRequest,
+    limitName: string,
+    wanted: number = ITEMS_MAX,
+  ): Promise<ClusterResponse> {
+    const items = Math.min(wanted, this.itemsMax);
+    const answer = await this.cluster.ask(request(items));
+    const nodeLimit = limitFromRefusal(answer, limitName);
+    if (nodeLimit === undefined || nodeLimit >= items) return answer;
+    this.itemsMax = Math.min(this.itemsMax, nodeLimit);
+    return this.ask(request, limitName, wanted);
+  }
+}
