@@ -1,7 +1,9 @@
 /**
  * Calls that are not about a single key, and are answered with JSON: batches, lists of keys, ranges of cells.
  */
+
 import { asBuffer, utf8 } from "../util/bytes.js";
+import { tryParseJson } from "../util/exact-json.js";
 import { checkedTimeout } from "./arguments.js";
 import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
@@ -118,10 +120,6 @@ export function countdown(shared: ClientParts, timeoutMs: number | undefined): (
 
 /** The answer as JSON; undefined if it is no object, because then no node has sent it. */
 export function parsedAnswer(body: Uint8Array): object | undefined {
-  try {
-    const json: unknown = JSON.parse(asBuffer(body).toString());
-    return typeof json === "object" && json !== null ? json : undefined;
-  } catch {
-    return undefined;
-  }
+  const json = tryParseJson(asBuffer(body).toString());
+  return typeof json === "object" && json !== null ? json : undefined;
 }

@@ -2,8 +2,10 @@
  * Encodes values for requests, and decodes the answers of nodes into results. Text is stored in the charset of its content
  * type. Without one it is UTF-8, as in HTTP.
  */
+
 import { isUtf8 } from "node:buffer";
 import { asBuffer, utf8 } from "../util/bytes.js";
+import { tryParseJson } from "../util/exact-json.js";
 import { BYTES_TYPE, essenceOf, JSON_TYPE, TEXT_TYPE } from "../util/json-value.js";
 import type { HttpAnswer } from "./connection/messages.js";
 import { badRequest, MurmurError, type Sibling } from "./errors.js";
@@ -151,11 +153,7 @@ export function plainOf(type: string | undefined, value: unknown): Plain {
 }
 
 function parsed(body: Uint8Array): unknown {
-  try {
-    return JSON.parse(asBuffer(body).toString("utf8"));
-  } catch {
-    return undefined;
-  }
+  return tryParseJson(asBuffer(body).toString("utf8"));
 }
 
 /**

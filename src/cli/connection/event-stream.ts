@@ -5,6 +5,7 @@
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { equalJitterMs } from "../../util/backoff.js";
 import { EventParser } from "../../util/event-parser.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import type { Target } from "./cluster.js";
 import { EXPECTATION_FAILED, OtherCluster } from "./expected-cluster.js";
 import { nodeAgent, reasonOf } from "./tls.js";
@@ -125,10 +126,6 @@ function readRefusal(response: IncomingMessage, onReason: (reason: string) => vo
 }
 
 function parsed(text: string): object | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === "object" && value !== null ? value : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = tryParseJson(text);
+  return typeof value === "object" && value !== null ? value : undefined;
 }

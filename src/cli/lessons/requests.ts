@@ -2,8 +2,10 @@
  * Plain HTTP requests to one node each. Lessons and playground do without the client library: it would go to another
  * node and try again, and so hide the faults that they want to show.
  */
+
 import { type Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
+import { tryParseJson } from "../../util/exact-json.js";
 import { needOf } from "../../util/trace.js";
 import type { Level, TracePicture } from "./shown.js";
 
@@ -46,22 +48,11 @@ export function senderWith(agent: Agent): Send {
       };
       const sent = request(`${url}${path}`, options, (response) => {
         const { "murmur-context": context = "", "server-timing": timing = "" } = response.headers;
-        text(response).then(
-          (got) => end(response.statusCode ?? 0, jsonOrUndefined(got), `${context}`, `${timing}`),
-          fail,
-        );
+        text(response).then((got) => end(response.statusCode ?? 0, tryParseJson(got), `${context}`, `${timing}`), fail);
       });
       sent.on("timeout", () => sent.destroy()).on("error", fail);
       sent.end(body === undefined ? undefined : JSON.stringify(body));
     });
-}
-
-function jsonOrUndefined(got: string): unknown {
-  try {
-    return JSON.parse(got);
-  } catch {
-    return undefined;
-  }
 }
 
 /** The path of a key such as `users/ada`, with parameters such as `r=ONE`. */

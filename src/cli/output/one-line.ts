@@ -8,6 +8,7 @@
  *
  * Each such JSON string has a backslash. So a text that begins with a quote, but has no backslash, is the text itself.
  */
+import { tryParseJson } from "../../util/exact-json.js";
 
 const LINE_BREAKING = /[\p{Cc}\u2028\u2029]/u;
 
@@ -64,11 +65,7 @@ export function keyBeforeZero(key: string): string {
 /** The text of a line on stdin. A line that is no JSON string is the text itself: any program may have written it. */
 export function textOfLine(line: string): string {
   if (!line.startsWith('"')) return line;
-  try {
-    return JSON.parse(line) as string;
-  } catch {
-    return line;
-  }
+  return (tryParseJson(line) as string | undefined) ?? line;
 }
 
 /** The text of an argument. `"ada"` keeps its quotes: the shell has already removed those that the user typed. */

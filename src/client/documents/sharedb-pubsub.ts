@@ -5,8 +5,10 @@
  * after each gap, and at intervals for a server that has died between its commit and its message. A client that gets a last
  * operation that is ahead of its version fetches the others.
  */
+
 import { randomUUID } from "node:crypto";
 import ShareDB from "sharedb";
+import { tryParseJson } from "../../util/exact-json.js";
 import type { Subscription } from "../client.js";
 import { badRequest, type MurmurError } from "../errors.js";
 import { channelOf, oneAtATime, Poller, type PollTimes, pollTimesOf } from "./channels.js";
@@ -166,10 +168,6 @@ export class MurmurPubSub extends ShareDB.PubSub {
 
 /** Anybody with a token may publish on a channel, so what is no list of messages is ignored. */
 function parsedList(json: string): readonly unknown[] {
-  try {
-    const list: unknown = JSON.parse(json);
-    return Array.isArray(list) ? list : [];
-  } catch {
-    return [];
-  }
+  const list = tryParseJson(json);
+  return Array.isArray(list) ? list : [];
 }

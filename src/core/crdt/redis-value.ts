@@ -3,8 +3,10 @@
  *
  * All texts are binary strings, with one character for each byte, because names and values may be any bytes.
  */
+
 import { unreachable } from "../../util/assert.js";
 import { bytesToMapKey, type NativeBuffer, textOf, utf8 } from "../../util/bytes.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import { entryNameOf } from "./encoding.js";
 import type { Content } from "./lattice.js";
 
@@ -252,7 +254,8 @@ export function toJson(text: string): string | { base64: string } {
 /** The value in a content of any type; undefined if it has the type `VALUE_JSON`, and is no such JSON. */
 export function valueIn({ contentType, value, expiresAtMs }: Content): Value | undefined {
   if (contentType !== VALUE_JSON) return stringValue(bytesToMapKey(value), expiresAtMs);
-  const { type, entries: pairs, expiresAtMs: ownMs = expiresAtMs } = parseJsonOrNull(value) ?? {};
+  const fields = (tryParseJson(textOf(value) ?? "") ?? {}) as Readonly<Record<string, unknown>>;
+  const { type, entries: pairs, expiresAtMs: ownMs = expiresAtMs } = fields;
   const isType = type === "string" || COLLECTIONS.includes(type as Collection);
   const isTime =
     ownMs === undefined || (Number.isInteger(ownMs) && Number(ownMs) >= 0 && Number(ownMs) <= EXPIRY_MS_MAX);
@@ -265,14 +268,6 @@ export function valueIn({ contentType, value, expiresAtMs }: Content): Value | u
     entries.set(name, text);
   }
   return { type: type as ValueType, entries, expiresAtMs: ownMs as number | undefined };
-}
-
-function parseJsonOrNull(json: Uint8Array): Readonly<Record<string, unknown>> | null {
-  try {
-    return JSON.parse(textOf(json) ?? "");
-  } catch {
-    return null;
-  }
 }
 
 /** The reverse of `toJson`. Returns undefined for anything that is no name or text. */

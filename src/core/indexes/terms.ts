@@ -17,7 +17,9 @@
  * their hashes keep them apart, so a query for one of them does not read the others. Terms are stored, so their bytes
  * never change.
  */
+
 import { compareBytes, textOf, utf8, Writer } from "../../util/bytes.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import { hash128 } from "../../util/hash.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { counted } from "../../util/words.js";
@@ -61,11 +63,7 @@ export const TERM_BYTES_MAX = INDEX_FIELDS_MAX * (1 + TEXT_BYTES_MAX + 1 + HASH_
 /** Parses a stored value. Returns undefined unless its content type says JSON and it is JSON. */
 export function jsonOfContent({ contentType, value }: Pick<Content, "contentType" | "value">): unknown {
   const text = contentType === JSON_TYPE || essenceOf(contentType) === JSON_TYPE ? textOf(value) : undefined;
-  try {
-    return text === undefined ? undefined : JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  return text === undefined ? undefined : tryParseJson(text);
 }
 
 /** The term of a tuple (tuples.ts) in an index with these fields. */

@@ -15,6 +15,7 @@
  */
 
 import { asBuffer, MalformedBytes, textOf, utf8 } from "../../util/bytes.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import { hash128 } from "../../util/hash.js";
 import { SplitMix32 } from "../../util/seeded-random.js";
 import type { Replication } from "../config/cluster.js";
@@ -177,10 +178,8 @@ function digestOf(form: Form | readonly [version: number, form: Form]): string {
 }
 
 function parsedArray(bytes: Uint8Array): unknown[] {
-  try {
-    const parsed: unknown = JSON.parse(textOf(bytes) ?? "");
-    if (Array.isArray(parsed)) return parsed;
-  } catch {}
+  const parsed = tryParseJson(textOf(bytes) ?? "");
+  if (Array.isArray(parsed)) return parsed;
   throw new MalformedBytes("not a layout");
 }
 
