@@ -3,7 +3,7 @@
  *
  * The keys are known only when a function has run, so a call takes its turn before its first write, and keeps it to its
  * end. If a call before it has changed what it read, it runs again without a request. So the nodes see one call of this
- * client at a time, and let it take turns with those of other clients (core/agreement/turns/).
+ * client at a time, and let it take turns with those of other clients (core/agreement/tickets/).
  */
 import { type LatchedKey, Latches } from "../util/latches.js";
 import { idempotencyKeyOf, listenForAbort } from "./arguments.js";

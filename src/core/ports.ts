@@ -97,7 +97,7 @@ export const ABILITIES = [
   "tls", // only nodes that have a certificate
   "tokens", // the message `sync-tokens`
   "transactions", // the field `step` of `propose`, and agreed states with a slot, a bar or names of calls
-  "turns", // core/rpc/turn-messages.ts
+  "turns", // core/rpc/ticket-messages.ts
   "typed-indexes", // indexes with typed fields (core/config/index-definition.ts)
   "unsettled-cells", // the field `unsettled` of a range's reply
 ] as const;

@@ -16,7 +16,7 @@ import { BackupHold } from "./transactions/backup-hold.js";
 import { ClosedBuckets } from "./transactions/closed-buckets.js";
 import { versionIn } from "./transactions/own-rows.js";
 import { Transactions } from "./transactions/transactions.js";
-import { Turns } from "./turns/turns.js";
+import { Turns } from "./tickets/tickets.js";
 
 /**
  * Upkeep has the time of so many requests to finish a transaction, which takes several rounds of Paxos in a row. With

@@ -27,7 +27,7 @@ import type { Topology } from "../ring/topology.js";
 import type { Condition } from "../rpc/agreement-messages.js";
 import type { FurtherChange } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
-import type { Caller } from "../rpc/turn-messages.js";
+import type { Caller } from "../rpc/ticket-messages.js";
 import type { Allowance } from "./allowance.js";
 import type { DeadCells } from "./dead-cells.js";
 import type { LostUpdates } from "./lost-updates.js";

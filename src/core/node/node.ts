@@ -11,7 +11,7 @@ import type {
   TransactOutcome,
   TransactRequest,
 } from "../agreement/transactions/transaction-api.js";
-import { writeInTurn } from "../agreement/turns/write-in-turn.js";
+import { writeInTurn } from "../agreement/tickets/write-with-ticket.js";
 import { withDeclaredFeatures } from "../cluster-log/alter.js";
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { DropCommand } from "../cluster-log/drop.js";

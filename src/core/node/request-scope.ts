@@ -4,7 +4,7 @@
 
 import { NO_BYTES } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
-import { turnKeyOf } from "../agreement/turns/request-turn.js";
+import { turnKeyOf } from "../agreement/tickets/request-ticket.js";
 import type { ReadRequest } from "../coordinator/coordinator.js";
 import type { CallFilter } from "../coordinator/late-calls.js";
 import { encodeRow, orderedToken } from "../replica/rows.js";

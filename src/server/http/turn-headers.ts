@@ -1,10 +1,10 @@
 /**
- * The headers of calls that read, compute and write, and take turns with others on the same keys (core/agreement/turns/).
+ * The headers of calls that read, compute and write, and take turns with others on the same keys (core/agreement/tickets/).
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { badRequest, type Problem } from "../../api/problem.js";
 import type { Failure } from "../../core/coordinator/coordinator.js";
-import type { Caller } from "../../core/rpc/turn-messages.js";
+import type { Caller } from "../../core/rpc/ticket-messages.js";
 
 export function callerOf(headers: IncomingHttpHeaders): Caller | undefined | Problem {
   const text = headers["murmur-call"];

@@ -12,7 +12,7 @@ import type {
   TransactOutcome,
 } from "../../../src/core/agreement/transactions/transaction-api.js";
 import { Transactions } from "../../../src/core/agreement/transactions/transactions.js";
-import { Turns } from "../../../src/core/agreement/turns/turns.js";
+import { Turns } from "../../../src/core/agreement/tickets/tickets.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";

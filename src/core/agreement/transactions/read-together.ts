@@ -20,7 +20,7 @@ import type { View } from "../../crdt/lattice.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { Step } from "../../rpc/agreement-messages.js";
 import { holds } from "../agreed-rules.js";
-import { keepersOf, RequestTurn, turnKeyOf } from "../turns/request-turn.js";
+import { keepersOf, RequestTurn, turnKeyOf } from "../tickets/request-ticket.js";
 import { failedItem, type Item, refusalWith } from "./transaction.js";
 import type { ReadTogetherOutcome, TransactOutcome } from "./transaction-api.js";
 import {

@@ -8,7 +8,7 @@ import type { Context } from "../../crdt/causal-context.js";
 import type { View } from "../../crdt/lattice.js";
 import type { ChangeId, Delete, Put } from "../../crdt/operation.js";
 import type { Condition } from "../../rpc/agreement-messages.js";
-import type { Caller } from "../../rpc/turn-messages.js";
+import type { Caller } from "../../rpc/ticket-messages.js";
 
 /** The most keys of one transaction, and the most bytes of the values that it writes. */
 export const TRANSACTION_KEYS_MAX = 100;

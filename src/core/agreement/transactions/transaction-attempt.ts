@@ -18,7 +18,7 @@ import {
 import type { Slot } from "../../crdt/slot.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
-import type { Turns } from "../turns/turns.js";
+import type { Turns } from "../tickets/tickets.js";
 import { slotOf } from "./transaction-change.js";
 import { cleanupTime, resolve, SlotWaiter } from "./transaction-finish.js";
 import { HELD, lookAt, type StepOrder, sendStep } from "./transaction-step.js";

@@ -6,8 +6,8 @@ import { RequestTime } from "../../../util/request-time.js";
 import { type CoordinatorParts, locate, type WriteOutcome, type WriteRequest } from "../../coordinator/coordinator.js";
 import { write } from "../../coordinator/write.js";
 import { highestTimeUs } from "../../crdt/causal-context.js";
-import { RequestTurn, turnKeyOf } from "./request-turn.js";
-import type { Turns } from "./turns.js";
+import { RequestTurn, turnKeyOf } from "./request-ticket.js";
+import type { Turns } from "./tickets.js";
 
 /** Clients repeat a write at another node after this share of its deadline, so all waiting has to end before. */
 const WAITING_SHARE = 0.25;

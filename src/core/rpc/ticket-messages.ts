@@ -1,5 +1,5 @@
 /**
- * The messages by which coordinators take turns on contended keys (core/agreement/turns/). They need the ability `turns`.
+ * The messages by which coordinators take turns on contended keys (core/agreement/tickets/). They need the ability `turns`.
  */
 import { message } from "./declaration.js";
 import { bool, list, milliseconds, oneOf, optional, struct, type TypeOf, text, u53 } from "./fields.js";

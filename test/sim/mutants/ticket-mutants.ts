@@ -3,7 +3,7 @@
 import type { DirectedMutant } from "./mutant.js";
 
 const QUEUED = "core/agreement/transactions/queued-transaction.js";
-const TURNS = "core/agreement/turns/turns.js";
+const TURNS = "core/agreement/tickets/tickets.js";
 const CONTENTION = "core/agreement/transactions/contention.test";
 
 export const TURN_MUTANTS: readonly DirectedMutant[] = [

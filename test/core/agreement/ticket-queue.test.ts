@@ -1,7 +1,7 @@
 /** The order in which a queue hands out turns. A key in capitals is written, and any other only read. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { TurnQueue, type TurnRequest } from "../../../src/core/agreement/turns/turn-queue.js";
+import { TurnQueue, type TurnRequest } from "../../../src/core/agreement/tickets/ticket-queue.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
 const HOLD_MS = 100;

@@ -12,7 +12,7 @@ import { Latches } from "../../../util/latches.js";
 import { TransientMap } from "../../../util/transient-map.js";
 import type { Cancel, Clock, NodeId } from "../../ports.js";
 import type { MessageOf } from "../../rpc/messages.js";
-import type { TurnKey } from "../../rpc/turn-messages.js";
+import type { TurnKey } from "../../rpc/ticket-messages.js";
 
 export type TurnRequest = MessageOf<"take-turn">;
 export type TurnReply = MessageOf<"turn-reply">;

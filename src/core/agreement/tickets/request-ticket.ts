@@ -8,9 +8,9 @@ import type { CoordinatorParts, Failed } from "../../coordinator/coordinator.js"
 import type { NodeId } from "../../ports.js";
 import { placementOfRow } from "../../replica/rows.js";
 import type { Condition } from "../../rpc/agreement-messages.js";
-import type { Caller, TurnKey } from "../../rpc/turn-messages.js";
-import type { TurnReply, TurnRequest } from "./turn-queue.js";
-import type { Turns } from "./turns.js";
+import type { Caller, TurnKey } from "../../rpc/ticket-messages.js";
+import type { TurnReply, TurnRequest } from "./ticket-queue.js";
+import type { Turns } from "./tickets.js";
 
 /** A turn lapses after this time, or that of so many usual attempts: its node may be dead, or a key without a majority. */
 const HOLD_MS_MIN = 750;

@@ -1,5 +1,5 @@
 /**
- * Chooses the queue (turn-queue.ts) in which a request waits, and reaches it.
+ * Chooses the queue (ticket-queue.ts) in which a request waits, and reaches it.
  *
  * That is this node's own queue, which costs no message, unless one of the keys has had a conflict lately. Then all nodes
  * ask the same one, the *keeper*. It only hands out turns: each request stays with its coordinator, so the death of a
@@ -11,7 +11,7 @@ import type { CoordinatorParts } from "../../coordinator/coordinator.js";
 import type { NodeId } from "../../ports.js";
 import type { MessageOf } from "../../rpc/messages.js";
 import type { Rpc } from "../../rpc/rpc.js";
-import { TurnQueue, type TurnReply, type TurnRequest } from "./turn-queue.js";
+import { TurnQueue, type TurnReply, type TurnRequest } from "./ticket-queue.js";
 
 /** For how long a key counts as contended, and how many keys do at most. */
 const CONTENDED_MS = 3000;
