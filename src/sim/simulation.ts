@@ -463,10 +463,10 @@ class Simulation {
     let failure: string | undefined;
     for (const key of this.keys) {
       const node = this.nodeOf(key);
-      const ticket = this.checker.begin(key, `last read of key ${key} at ${node}`, "ALL");
+      const opStart = this.checker.begin(key, `last read of key ${key} at ${node}`, "ALL");
       const outcome = this.cluster.read(node, { ...addressOf(key), ...options });
-      if (outcome.ok) this.checker.onRead(ticket, outcome.view, true);
-      else failure ??= `${ticket.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
+      if (outcome.ok) this.checker.onRead(opStart, outcome.view, true);
+      else failure ??= `${opStart.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
     }
     this.indexClients?.readAll();
     this.dropClients?.readAll(this.faults.harmed.size > 0 || this.faults.counts.has("damage"));
@@ -484,17 +484,17 @@ class Simulation {
     const { cluster, checker } = this;
     for (const key of [...this.keys, NEW_KEY]) {
       const node = this.nodeOf(key);
-      const ticket = checker.begin(key, `last write of key ${key} at ${node}`, "ALL");
+      const opStart = checker.begin(key, `last write of key ${key} at ${node}`, "ALL");
       const value = `the last of ${key}`;
       checker.onAttempt(key, value, undefined);
       const op = { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs: undefined } as const;
       const request = { ...addressOf(key), op, context: EMPTY_CONTEXT };
       const outcome = cluster.write(node, { ...request, level: "ALL", deadlineMs: LAST_DEADLINE_MS });
-      if (!outcome.ok) return `${ticket.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
-      checker.onWritten(ticket, value, outcome.context, EMPTY_CONTEXT);
+      if (!outcome.ok) return `${opStart.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
+      checker.onWritten(opStart, value, outcome.context, EMPTY_CONTEXT);
       const aheadMs = highestTimeUs(outcome.context) / 1000 - cluster.clock.wallMs();
       if (key === NEW_KEY && aheadMs > cluster.config.limits.clockSkewMsMax)
-        return `${ticket.name}: stamped ${Math.round(aheadMs)} ms ahead of the time`;
+        return `${opStart.name}: stamped ${Math.round(aheadMs)} ms ahead of the time`;
     }
     return this.modelledKeys.changeAll();
   }

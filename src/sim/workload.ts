@@ -17,7 +17,7 @@ import { addressOf } from "./cells.js";
 import type { ClearChecker } from "./checkers/clears.js";
 import type { ClientOperation, Model } from "./checkers/model.js";
 import type { Owners } from "./checkers/owners.js";
-import type { Checker, Ticket } from "./checkers/registers.js";
+import type { Checker, OperationStart } from "./checkers/registers.js";
 import { type PageAsked, type RowChecker, requestOf } from "./checkers/row-checker.js";
 import { ClientClocks } from "./client-clocks.js";
 import type { LossHistory } from "./loss-history.js";
@@ -84,7 +84,7 @@ export class Workload {
   private readonly seen = new Map<string, Stamp>();
   private readonly keptIds: KeptIds;
   /** The first attempt at each write of a register that may still be repeated, by the name of the write. */
-  private readonly firstAttempts = new Map<string, { readonly ticket: Ticket; readonly begunMs: number }>();
+  private readonly firstAttempts = new Map<string, { readonly opStart: OperationStart; readonly begunMs: number }>();
   private readonly clocks: ClientClocks;
   private operations = 0;
   /** The number of operations that wait for their next try. */
@@ -131,13 +131,13 @@ export class Workload {
 
   private read(operation: Operation, name: string, node: NodeId, tryNumber: number): void {
     const { cluster, checker, hedge } = this.host;
-    const ticket = this.begin(operation, name, node);
+    const opStart = this.begin(operation, name, node);
     const { level, deadlineMs } = operation;
     const request = { ...addressOf(operation.key), level, deadlineMs, hedge, readRepair: operation.readRepair };
-    const done = this.expect(operation, ticket.name, node, tryNumber);
+    const done = this.expect(operation, opStart.name, node, tryNumber);
     cluster.member(node).read(request, (outcome) => {
       if (outcome.ok) {
-        checker.onRead(ticket, outcome.view, operation.readRepair, this.host.judgeAt(node));
+        checker.onRead(opStart, outcome.view, operation.readRepair, this.host.judgeAt(node));
         this.see(operation, outcome.view.context);
       }
       done(outcome);
@@ -148,8 +148,8 @@ export class Workload {
     const { cluster, checker } = this.host;
     const own = this.begin(operation, name, node);
     const nowMs = cluster.clock.wallMs();
-    const first = this.firstAttempts.get(name) ?? { ticket: own, begunMs: nowMs };
-    const ticket = checker.repeated(own, first.ticket);
+    const first = this.firstAttempts.get(name) ?? { opStart: own, begunMs: nowMs };
+    const opStart = checker.repeated(own, first.opStart);
     this.firstAttempts.set(name, first);
     const attempt = this.clocks.attemptOf(operation.client, node, first.begunMs, tryNumber > 0);
     const value = operation.kind === "delete" ? undefined : `value ${name}`;
@@ -165,14 +165,14 @@ export class Workload {
       ? undefined
       : checker.onVanish(operation.key, nowMs, takesLatest ? undefined : seen, expiryOf(op));
     const request = { ...addressOf(operation.key), op, context, takesLatest, attempt, level, deadlineMs };
-    const done = this.expect(operation, ticket.name, node, tryNumber);
+    const done = this.expect(operation, opStart.name, node, tryNumber);
     const member = cluster.member(node);
     member.write(request, (outcome) => {
       this.clocks.onAnswer(operation.client, member.clockForClient(attempt, !outcome.ok));
       if (outcome.ok) {
-        if (op.kind === "put") this.host.clears.onPut(ticket, node, attempt, lastStampOf(outcome.context) as Stamp);
-        if (takesLatest) checker.onWritten(ticket, value, outcome.context, context);
-        else checker.onTaken(ticket, outcome.context, context);
+        if (op.kind === "put") this.host.clears.onPut(opStart, node, attempt, lastStampOf(outcome.context) as Stamp);
+        if (takesLatest) checker.onWritten(opStart, value, outcome.context, context);
+        else checker.onTaken(opStart, outcome.context, context);
         this.see(operation, outcome.context);
         if (vanishing !== undefined) vanishing.stamp = lastStampOf(outcome.context);
         if (tryNumber > 0 && op.kind === "put") this.deliverLate(operation, request, first.begunMs);
@@ -293,7 +293,7 @@ export class Workload {
     return { parts: owners.partsOf(key, level, datacenter), firstParts: owners.partsOf(key, first, datacenter) };
   }
 
-  private begin({ key, level }: Operation, name: string, node: NodeId): Ticket {
+  private begin({ key, level }: Operation, name: string, node: NodeId): OperationStart {
     const { checker, cluster } = this.host;
     return checker.begin(key, `${name} at ${node}`, level, cluster.member(node).ring.datacenterOf(node));
   }

@@ -22,14 +22,14 @@ function isWrong(wrote: readonly [Level, string], reads: readonly [Level, string
     ["stale", stale, "ALL", "dc1"],
     ["written", written, ...wrote],
   ] as const) {
-    const ticket = checker.begin(KEY, `put ${value}`, level, at);
+    const opStart = checker.begin(KEY, `put ${value}`, level, at);
     checker.onAttempt(KEY, value, undefined);
-    checker.onWritten(ticket, value, contextUpTo(stamp), EMPTY_CONTEXT);
+    checker.onWritten(opStart, value, contextUpTo(stamp), EMPTY_CONTEXT);
   }
   assert.deepEqual(checker.violations, []);
-  const ticket = checker.begin(KEY, "read", ...reads);
+  const opStart = checker.begin(KEY, "read", ...reads);
   const contents = [{ contentType: "", value: utf8("stale"), expiresAtMs: undefined }];
-  checker.onRead(ticket, { contents, context: contextUpTo(stale) }, true);
+  checker.onRead(opStart, { contents, context: contextUpTo(stale) }, true);
   return checker.violations.length > 0;
 }
 
@@ -60,9 +60,9 @@ test("a value that has expired by one clock does not come back in a later read b
   const checker = new Checker(new Owners(3));
   const context = contextUpTo({ timeUs: 2, actor: 1n });
   const contents = [{ contentType: "", value: utf8("written"), expiresAtMs: undefined }];
-  const ticket = checker.begin(KEY, "put", "QUORUM");
+  const opStart = checker.begin(KEY, "put", "QUORUM");
   checker.onAttempt(KEY, "written", 0);
-  checker.onWritten(ticket, "written", context, EMPTY_CONTEXT);
+  checker.onWritten(opStart, "written", context, EMPTY_CONTEXT);
   const overlapping = checker.begin(KEY, "range", "QUORUM");
   const gone = checker.begin(KEY, "read", "QUORUM");
   checker.onRead(gone, { contents: [], context }, true, "n1");

@@ -56,7 +56,7 @@ class Run {
   }
 
   put(key: number, level: Level, value = "value"): void {
-    const ticket = this.checker.begin(key, "put", level);
+    const opStart = this.checker.begin(key, "put", level);
     this.checker.onAttempt(key, value, undefined);
     const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
     const outcome = this.cluster.write("n1", {
@@ -67,7 +67,7 @@ class Run {
       deadlineMs: 1000,
     });
     assert.ok(outcome.ok);
-    this.checker.onWritten(ticket, value, outcome.context, EMPTY_CONTEXT);
+    this.checker.onWritten(opStart, value, outcome.context, EMPTY_CONTEXT);
     this.pass(100);
   }
 

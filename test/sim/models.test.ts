@@ -310,11 +310,11 @@ class RowClients {
   }
 
   change(cell: number, value: string | undefined): void {
-    const ticket = this.checker.begin(cell, value === undefined ? "delete" : "put", "QUORUM");
+    const opStart = this.checker.begin(cell, value === undefined ? "delete" : "put", "QUORUM");
     const context = contextUpTo({ timeUs: ++this.timeUs, actor: 1n });
     if (value === undefined) this.checker.onVanish(cell, 0).stamp = { timeUs: this.timeUs, actor: 1n };
     else this.checker.onAttempt(cell, value, undefined);
-    this.checker.onWritten(ticket, value, context, EMPTY_CONTEXT);
+    this.checker.onWritten(opStart, value, context, EMPTY_CONTEXT);
   }
 
   /** The violations in a range with these cells, each with its value and the time of its write. */

@@ -11,9 +11,9 @@ test("deletes of two keys may have one stamp only if they take it from the conte
   const violationsOf = (isFromContext: boolean) => {
     const checker = new Checker(new Owners(3));
     for (const key of [1, 2]) {
-      const ticket = checker.begin(key, "read", "QUORUM");
+      const opStart = checker.begin(key, "read", "QUORUM");
       checker.onVanish(key, 0, isFromContext ? seen : undefined);
-      checker.onRead(ticket, { contents: [], context: contextUpTo(stampAfter(seen)) }, true);
+      checker.onRead(opStart, { contents: [], context: contextUpTo(stampAfter(seen)) }, true);
     }
     return checker.violations;
   };

@@ -16,7 +16,7 @@ import { BackupHold } from "./transactions/backup-hold.js";
 import { ClosedBuckets } from "./transactions/closed-buckets.js";
 import { versionIn } from "./transactions/own-rows.js";
 import { Transactions } from "./transactions/transactions.js";
-import { Turns } from "./tickets/tickets.js";
+import { Tickets } from "./tickets/tickets.js";
 
 /**
  * Upkeep has the time of so many requests to finish a transaction, which takes several rounds of Paxos in a row. With
@@ -32,7 +32,7 @@ export interface AgreementHooks extends Pick<CoordinatorParts, "agreement" | "co
 export interface AgreementParts {
   readonly agreedCells: AgreedCells;
   readonly transactions: Transactions;
-  readonly turns: Turns;
+  readonly tickets: Tickets;
   readonly backupHold: BackupHold;
   readonly join: AgreementJoin;
   readonly upkeep: AgreementUpkeep;
@@ -71,15 +71,15 @@ export function openAgreement(core: DynamoCore, { backupHold }: AgreementHooks):
     isConfirmed: () => network.peers.isConfirmed,
     settle: (row: Uint8Array) => settle(single, agreedCells, row, SETTLE_DEADLINES * limits.requestDeadlineMs),
   };
-  const turns = new Turns(single, { rpc: network.rpc, others, isAble: (peer) => network.peers.can(peer, "turns") });
+  const tickets = new Tickets(single, { rpc: network.rpc, others, isAble: (peer) => network.peers.can(peer, "turns") });
   const versionHere = (row: Uint8Array) => versionIn(world.storage, row);
   const closedBuckets = new ClosedBuckets(background);
   core.derived.add(closedBuckets);
   return {
     agreedCells,
     closedBuckets,
-    turns,
-    transactions: new Transactions({ ...single, turns, versionHere }, () =>
+    tickets,
+    transactions: new Transactions({ ...single, tickets, versionHere }, () =>
       core.memberAbilities.lacking("transactions"),
     ),
     backupHold,

@@ -15,10 +15,10 @@ import type { SentCall } from "../rpc/rpc.js";
 const LATE_SHARE = 0.2;
 const CALLS_MAX = 2048;
 
-/** The calls that a request makes: those about its rows and turns, and those of its kinds in its bucket or in any. */
+/** The calls that a request makes: those about its rows and tickets, and those of its kinds in its bucket or in any. */
 export interface CallFilter {
   readonly rows: readonly Uint8Array[];
-  readonly turns: readonly string[];
+  readonly tickets: readonly string[];
   readonly kinds: readonly Request["kind"][];
   readonly bucket: string | undefined;
 }
@@ -34,7 +34,7 @@ export interface ReplicaWait {
 /** What a call is about. It has no bytes of the request, which would keep large buffers alive. */
 interface Subject {
   readonly bucket: string | undefined;
-  /** Half of the token of each row, or the name of each turn. */
+  /** Half of the token of each row, or the name of each ticket. */
   readonly names: readonly (number | string)[];
 }
 
@@ -72,7 +72,7 @@ export class LateCalls {
       const call = sent.sentMs >= sinceMs ? this.ifLate(sent, nowMs, false) : undefined;
       if (call !== undefined) calls.push(call);
     }
-    const wanted = new Set([...filter.rows.map(nameOf), ...filter.turns]);
+    const wanted = new Set([...filter.rows.map(nameOf), ...filter.tickets]);
     const isOwn = ({ names, kind, bucket = filter.bucket }: LateCall): boolean =>
       names.some((name) => wanted.has(name)) || (filter.kinds.includes(kind) && bucket === (filter.bucket ?? bucket));
     const own = calls.filter(isOwn).sort((one, other) => one.sentMs - other.sentMs);
@@ -119,7 +119,7 @@ function subjectOf(request: Request): Subject | undefined {
     case "range":
     case "reverse-range":
       return ofRows(request.spans.map(({ from }) => from));
-    case "take-turn":
+    case "take-ticket":
       return { bucket: undefined, names: request.keys.map(({ name }) => name) };
     case "scan":
     case "find":

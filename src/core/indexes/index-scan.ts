@@ -107,10 +107,10 @@ export function scanIndex(
   const sets = ownerSetsOf(parts, placement);
   const here = hereOf(parts);
   // The partitions of a set prefer different owners. Taking them in turn spreads the queries.
-  const turn = Math.floor(parts.clock.nowMs());
+  const rotation = Math.floor(parts.clock.nowMs());
   const plans: Plan[] = [];
   for (const { positions } of sets.all) {
-    const plan = planFor(level, locateRow(parts, positions[turn % positions.length] as Uint8Array).owners, here);
+    const plan = planFor(level, locateRow(parts, positions[rotation % positions.length] as Uint8Array).owners, here);
     if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, level, plan.detail, plan) });
     plans.push(plan);
   }

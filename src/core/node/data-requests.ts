@@ -89,10 +89,10 @@ export function answerDataRequest(
       if (!hold.admits(from, request)) return reply({ kind: "refused", reason: "not-ready" });
       agreement.agreedCells.propose(request, reply);
       return;
-    case "take-turn":
-    case "end-turn":
+    case "take-ticket":
+    case "end-ticket":
     case "contended-keys":
-      return agreement.turns.onRequest(from, request, reply);
+      return agreement.tickets.onRequest(from, request, reply);
     case "hold":
       return hold.onRequest(request, reply);
     case "agreement-records":

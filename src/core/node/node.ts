@@ -11,7 +11,7 @@ import type {
   TransactOutcome,
   TransactRequest,
 } from "../agreement/transactions/transaction-api.js";
-import { writeInTurn } from "../agreement/tickets/write-with-ticket.js";
+import { writeWithTicket } from "../agreement/tickets/write-with-ticket.js";
 import { withDeclaredFeatures } from "../cluster-log/alter.js";
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { DropCommand } from "../cluster-log/drop.js";
@@ -224,8 +224,8 @@ export class Node implements NodeApi {
     const { single, increments, hotKeys } = this.parts.coordinators;
     hotKeys.record(keyNameOf(request.bucket, request.key), "write");
     if (request.caller !== undefined) {
-      const { turns } = this.parts.agreement;
-      return this.serve(kinds.WRITE, request, (begun, answer) => writeInTurn(single, turns, begun, answer), done);
+      const { tickets } = this.parts.agreement;
+      return this.serve(kinds.WRITE, request, (begun, answer) => writeWithTicket(single, tickets, begun, answer), done);
     }
     this.serve(
       kinds.WRITE,

@@ -4,7 +4,7 @@
 
 import { NO_BYTES } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
-import { turnKeyOf } from "../agreement/tickets/request-ticket.js";
+import { ticketKeyOf } from "../agreement/tickets/request-ticket.js";
 import type { ReadRequest } from "../coordinator/coordinator.js";
 import type { CallFilter } from "../coordinator/late-calls.js";
 import { encodeRow, orderedToken } from "../replica/rows.js";
@@ -32,12 +32,12 @@ const KEYS_MAX = 256;
 export function callFilterOf(scope: RequestScope, ring: Ring): CallFilter {
   const { drops } = ring.topology;
   if ("work" in scope) {
-    return { rows: [], turns: [], kinds: KINDS[scope.work], bucket: scope.bucket && storedNameOf(drops, scope.bucket) };
+    return { rows: [], tickets: [], kinds: KINDS[scope.work], bucket: scope.bucket && storedNameOf(drops, scope.bucket) };
   }
   const rowOf = ({ bucket: name, key, sort = NO_BYTES }: NamedKey): Uint8Array => {
     const bucket = storedNameOf(drops, name);
     return encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
   };
   const rows = scope.keys.slice(0, KEYS_MAX).map(rowOf);
-  return { rows, turns: rows.map((row) => turnKeyOf(row, false).name), kinds: [], bucket: undefined };
+  return { rows, tickets: rows.map((row) => ticketKeyOf(row, false).name), kinds: [], bucket: undefined };
 }

@@ -176,7 +176,7 @@ class Rebalancing {
   private readonly underloaded: number[] = [];
   /** The number of slots that each rack is below the shares of its members. */
   private readonly rackNeeds: number[];
-  private turn = 0;
+  private cursor = 0;
 
   constructor(
     private readonly slots: SlotAssignment,
@@ -317,8 +317,8 @@ class Rebalancing {
     let best: number | undefined;
     let choices = 0;
     for (let tried = this.underloaded.length; tried > 0 && choices < CHOICES; tried--) {
-      this.turn = (this.turn + 1) % this.underloaded.length;
-      const member = this.underloaded[this.turn] as number;
+      this.cursor = (this.cursor + 1) % this.underloaded.length;
+      const member = this.underloaded[this.cursor] as number;
       if (!this.slots.fits(slot, member) || !may(member)) continue;
       choices++;
       if (best === undefined || this.rackNeed(member) > this.rackNeed(best)) best = member;

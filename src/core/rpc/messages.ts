@@ -45,7 +45,7 @@ import { MEMBERSHIP_MESSAGES } from "./membership-messages.js";
 import { PUBSUB_MESSAGES } from "./pubsub-messages.js";
 import { SURVEY_MESSAGES } from "./survey-messages.js";
 import { REPAIRS, SYNC_MESSAGES } from "./sync-messages.js";
-import { TURN_MESSAGES } from "./ticket-messages.js";
+import { TICKET_MESSAGES } from "./ticket-messages.js";
 
 export type {
   BlockAnswer,
@@ -382,7 +382,7 @@ export const MESSAGES = {
   ...LOG_MESSAGES,
   ...PUBSUB_MESSAGES,
   ...HOLD_MESSAGES,
-  ...TURN_MESSAGES,
+  ...TICKET_MESSAGES,
   ...SURVEY_MESSAGES,
   ...FEED_MESSAGES,
   ...RPC_MESSAGES,

@@ -1,10 +1,10 @@
 /**
- * The messages by which coordinators take turns on contended keys (core/agreement/tickets/). They need the ability `turns`.
+ * The messages by which coordinators take tickets on contended keys (core/agreement/tickets/). They need the ability `turns`.
  */
 import { message } from "./declaration.js";
 import { bool, list, milliseconds, oneOf, optional, struct, type TypeOf, text, u53 } from "./fields.js";
 
-const turnKey = struct({
+const ticketKey = struct({
   /** A hash of the row. */
   name: text,
   isShared: bool,
@@ -21,24 +21,24 @@ const caller = struct({
   runMs: milliseconds,
 });
 
-/** Turns save work, so an overloaded node does not refuse them. */
+/** Tickets save work, so an overloaded node does not refuse them. */
 const TRAITS = { lane: "small", work: "control", isForAnyLayout: true } as const;
 
-export const TURN_MESSAGES = {
-  "take-turn": message({ code: 112, ...TRAITS, reply: "turn-reply" }).of({
-    /** The sender's number for this turn. */
+export const TICKET_MESSAGES = {
+  "take-ticket": message({ code: 112, ...TRAITS, reply: "ticket-reply" }).of({
+    /** The sender's number for this ticket. */
     number: u53,
-    keys: list(turnKey),
-    /** Whether the request has been refused, and waits for the turn of its client's next run. */
+    keys: list(ticketKey),
+    /** Whether the request has been refused, and waits for the ticket of its client's next run. */
     hasLost: bool,
     caller: optional(caller),
     waitMs: milliseconds,
-    /** After how long the turn lapses. */
+    /** After how long the ticket lapses. */
     holdMs: milliseconds,
   }),
-  "turn-reply": message({ code: 113, lane: "small" }).of({
+  "ticket-reply": message({ code: 113, lane: "small" }).of({
     /**
-     * - `granted`: the request has the turn. With the others it has left the queue.
+     * - `granted`: the request has the ticket. With the others it has left the queue.
      * - `outdated`: a key seems to have a later version than its condition needs. A loser need not wait any longer.
      * - `late`: it has waited for as long as it may.
      * - `again`: its sender seemed dead, and has to ask anew.
@@ -47,17 +47,17 @@ export const TURN_MESSAGES = {
     /** Whether others have wanted the same keys. */
     isContended: bool,
   }),
-  /** Ends a turn, or the wait for it. */
-  "end-turn": message({ code: 114, ...TRAITS }).of({
+  /** Ends a ticket, or the wait for it. */
+  "end-ticket": message({ code: 114, ...TRAITS }).of({
     number: u53,
     /** The time of the version that the request has committed. */
     madeUs: optional(u53),
     /** The keys whose conditions have failed. */
-    unmet: list(turnKey),
+    unmet: list(ticketKey),
   }),
-  /** Asks a coordinator to take turns on these keys, although it has met no conflict itself. */
+  /** Asks a coordinator to take tickets on these keys, although it has met no conflict itself. */
   "contended-keys": message({ code: 115, ...TRAITS }).of({ names: list(text) }),
 };
 
-export type TurnKey = TypeOf<typeof turnKey>;
+export type TicketKey = TypeOf<typeof ticketKey>;
 export type Caller = TypeOf<typeof caller>;

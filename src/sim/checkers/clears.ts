@@ -16,7 +16,7 @@ import { skewMsMax } from "../../core/replica/entry-age.js";
 import { type ClockHistory, PRECISION_MS } from "../clock-history.js";
 import type { LossHistory } from "../loss-history.js";
 import type { SimCluster } from "../sim-cluster.js";
-import type { Checker, Ticket } from "./registers.js";
+import type { Checker, OperationStart } from "./registers.js";
 
 /** An acknowledged clear. */
 interface Cleared {
@@ -46,7 +46,7 @@ export class ClearChecker {
     const asked = level === "LOCAL_ONE" || level === "LOCAL_QUORUM" ? "LOCAL_QUORUM" : "QUORUM";
     for (const cell of cells) checker.cleared.add(cell);
     const begun = cells.map((cell) => ({
-      ticket: checker.begin(cell, `${name} cell ${cell}`, level, datacenter),
+      opStart: checker.begin(cell, `${name} cell ${cell}`, level, datacenter),
       before: checker.begin(cell, `${name} cell ${cell}`, asked, datacenter),
       vanishing: checker.onVanish(cell, cluster.clock.wallMs()),
     }));
@@ -59,17 +59,17 @@ export class ClearChecker {
         this.acknowledged.push({ cells, stamp, begunMs, endedMs: cluster.clock.wallMs(), unknownLagsMs });
       }
       const trustedUs = (begunMs - this.clocks.offMs(begunMs) + skewMsMax(cluster.config.limits)) * 1000;
-      for (const { ticket, before, vanishing } of begun) {
+      for (const { opStart, before, vanishing } of begun) {
         if (stamp !== undefined) {
           vanishing.stamp = stamp;
-          checker.onCleared(ticket, stamp, before, trustedUs);
-        } else if (outcome.ok || !outcome.failure.mayHaveApplied) checker.onRefused(ticket.key, undefined, vanishing);
+          checker.onCleared(opStart, stamp, before, trustedUs);
+        } else if (outcome.ok || !outcome.failure.mayHaveApplied) checker.onRefused(opStart.key, undefined, vanishing);
       }
     };
   }
 
   /** Checks the stamp of a put that a node has acknowledged. */
-  onPut({ key, name, atMs, first }: Ticket, node: NodeId, { begunUs }: Attempt, stamp: Stamp): void {
+  onPut({ key, name, atMs, first }: OperationStart, node: NodeId, { begunUs }: Attempt, stamp: Stamp): void {
     const { cluster, checker } = this;
     const earlier = this.acknowledged.filter(({ cells, endedMs }) => endedMs < atMs && cells.includes(key));
     if (earlier.length === 0) return;

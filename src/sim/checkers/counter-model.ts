@@ -15,12 +15,12 @@ import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/cau
 import type { View } from "../../core/crdt/lattice.js";
 import type { Change } from "../script/script.js";
 import type { Acknowledgement, Attempt, ClientOperation, Model, ModelWorld } from "./model.js";
-import { expectedOf, jsonValueOf, mustSee, Turns } from "./model.js";
+import { expectedOf, jsonValueOf, mustSee, Ticks } from "./model.js";
 import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
 
 interface Addition {
   readonly by: number;
-  readonly turn: number;
+  readonly tick: number;
   /** The number of tries that were not refused. With an id, all tries are one addition. */
   tries: number;
   /** The owners that acknowledged the addition. */
@@ -32,12 +32,12 @@ interface Addition {
 /** The last answer to a client. */
 interface Session {
   readonly context: Context;
-  readonly turn: number;
+  readonly tick: number;
 }
 
-/** A delete that may still happen. It removes no addition that began after this turn. */
+/** A delete that may still happen. It removes no addition that began after this tick. */
 interface OpenDelete {
-  readonly seenTurn: number;
+  readonly seenTick: number;
 }
 
 interface KeyModel {
@@ -45,8 +45,8 @@ interface KeyModel {
   /** Additions with an id, by `ClientOperation.operationId`. */
   readonly named: Map<string, Addition>;
   readonly openDeletes: Set<OpenDelete>;
-  /** Deletes with a known outcome may have removed additions up to this turn; 0: there was no delete. */
-  deletedTurn: number;
+  /** Deletes with a known outcome may have removed additions up to this tick; 0: there was no delete. */
+  deletedTick: number;
   readonly sessions: Map<number, Session>;
   /** Whether there was no decrement and no delete so far. */
   isRising: boolean;
@@ -59,19 +59,19 @@ export const BESIDE_DELETE = "a counter was deleted beside an addition";
 
 export class CounterModel implements Model {
   private readonly keys = new Map<number, KeyModel>();
-  private readonly turns = new Turns();
+  private readonly ticks = new Ticks();
 
   constructor(private readonly world: ModelWorld) {}
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
-    const turn = this.turns.next();
+    const tick = this.ticks.next();
     const expected = expectedOf(this.world, "counterBounds", asked, model.additions);
     const sums = model.isRising ? [...model.highest].map(([held, sum]) => ({ held, sum })) : [];
     const expectedSums = expectedOf(this.world, "counterRises", asked, sums);
     return (view) => {
       const value = Number(jsonValueOf(view) ?? 0);
-      const { least, most } = this.boundsOf(model, asked, new Set(expected()), turn);
+      const { least, most } = this.boundsOf(model, asked, new Set(expected()), tick);
       if (value < least) this.violate(asked, `counts ${value}, less than was acknowledged: ${least}`);
       if (value > most) this.violate(asked, `counts ${value}, more than was added: ${most}`);
       const floor = model.isRising ? Math.max(...expectedSums().map(({ sum }) => sum)) : value;
@@ -87,9 +87,9 @@ export class CounterModel implements Model {
 
   private add(asked: ClientOperation, { by = 1, isNamed = false }: Change): Attempt {
     const model = this.modelOf(asked.key);
-    const turn = this.turns.next();
+    const tick = this.ticks.next();
     const earlier = isNamed ? model.named.get(asked.operationId) : undefined;
-    const addition: Addition = earlier ?? { by, turn, tries: 0, held: undefined, taken: [] };
+    const addition: Addition = earlier ?? { by, tick, tries: 0, held: undefined, taken: [] };
     addition.tries++;
     model.additions.add(addition);
     if (isNamed) model.named.set(asked.operationId, addition);
@@ -103,7 +103,7 @@ export class CounterModel implements Model {
         if (view === undefined) return;
         const value = Number(jsonValueOf(view) ?? 0);
         // The answer comes from one owner, which may not have heard of an acknowledged delete.
-        const { least, most } = this.boundsOf(model, { key: asked.key, parts: ONE_OWNER }, new Set([addition]), turn);
+        const { least, most } = this.boundsOf(model, { key: asked.key, parts: ONE_OWNER }, new Set([addition]), tick);
         if (value < least || value > most) this.violate(asked, `answers ${value}, not from ${least} to ${most}`);
         raise(model, asked, value);
         this.onSeen(asked, context);
@@ -118,7 +118,7 @@ export class CounterModel implements Model {
     const model = this.modelOf(asked.key);
     const session = isAware ? model.sessions.get(asked.client) : undefined;
     const takes = session === undefined ? this.metBy(model, asked.key, asked.firstParts) : [];
-    const open = { seenTurn: session?.turn ?? Number.POSITIVE_INFINITY };
+    const open = { seenTick: session?.tick ?? Number.POSITIVE_INFINITY };
     model.openDeletes.add(open);
     model.isRising = false;
     return {
@@ -126,9 +126,9 @@ export class CounterModel implements Model {
       context: session?.context ?? EMPTY_CONTEXT,
       onAcknowledged: () => {
         model.openDeletes.delete(open);
-        const turn = this.turns.next();
-        model.deletedTurn = Math.max(model.deletedTurn, Math.min(turn, open.seenTurn));
-        for (const { taken } of takes) taken.push({ turn, parts: asked.parts });
+        const tick = this.ticks.next();
+        model.deletedTick = Math.max(model.deletedTick, Math.min(tick, open.seenTick));
+        for (const { taken } of takes) taken.push({ tick, parts: asked.parts });
       },
       onRefused: () => model.openDeletes.delete(open),
     };
@@ -139,7 +139,7 @@ export class CounterModel implements Model {
    * has read nothing.
    */
   onSeen({ key, client }: ClientOperation, context: Context): void {
-    if (!isEmptyContext(context)) this.modelOf(key).sessions.set(client, { context, turn: this.turns.next() });
+    if (!isEmptyContext(context)) this.modelOf(key).sessions.set(client, { context, tick: this.ticks.next() });
   }
 
   /** The least and the greatest value that a read may return. */
@@ -147,16 +147,16 @@ export class CounterModel implements Model {
     model: KeyModel,
     { key, parts }: Pick<ClientOperation, "key" | "parts">,
     expected: ReadonlySet<Addition>,
-    turn: number,
+    tick: number,
   ): { readonly least: number; readonly most: number } {
     let least = 0;
     let most = 0;
     for (const addition of model.additions) {
       const { by, taken } = addition;
-      const isOpen = [...model.openDeletes].some(({ seenTurn }) => addition.turn < seenTurn);
-      const mayBeTaken = isOpen || addition.turn < model.deletedTurn;
+      const isOpen = [...model.openDeletes].some(({ seenTick }) => addition.tick < seenTick);
+      const mayBeTaken = isOpen || addition.tick < model.deletedTick;
       const mustCount = expected.has(addition) && !mayBeTaken;
-      const mayCount = !mustSee(this.world.owners, taken, { key, parts }, turn);
+      const mayCount = !mustSee(this.world.owners, taken, { key, parts }, tick);
       if (by > 0 ? mustCount : mayCount) least += by;
       if (by > 0 ? mayCount : mustCount) most += by;
     }
@@ -177,7 +177,7 @@ export class CounterModel implements Model {
     let model = this.keys.get(key);
     if (model === undefined) {
       const none = { additions: new Set<Addition>(), named: new Map(), highest: new Map() };
-      model = { ...none, openDeletes: new Set(), deletedTurn: 0, sessions: new Map(), isRising: true };
+      model = { ...none, openDeletes: new Set(), deletedTick: 0, sessions: new Map(), isRising: true };
       this.keys.set(key, model);
     }
     return model;

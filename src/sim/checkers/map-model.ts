@@ -93,7 +93,7 @@ export class MapModel implements Model {
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const { fields, counters } = this.modelOf(asked.key);
-    const turn = fields.turns.next();
+    const tick = fields.ticks.next();
     const met = fields.metBy(asked.key, asked.parts);
     const expected = expectedOf(this.world, "fieldKept", asked, fields.addings);
     const counts = [...counters].map(([place, model]) => [place, model.read(asked, isRepaired)] as const);
@@ -101,7 +101,7 @@ export class MapModel implements Model {
       const parts = this.partsOf(asked, view);
       for (const adding of expected()) this.onMet(asked, fields, adding, parts);
       const seen = [...parts].flatMap(([place, values]) =>
-        COUNTERS.includes(place) ? [] : values.flatMap((value) => this.onShown(asked, fields, { place, value }, turn)),
+        COUNTERS.includes(place) ? [] : values.flatMap((value) => this.onShown(asked, fields, { place, value }, tick)),
       );
       for (const [place, onView] of counts) onView(counterView(view, place));
       fields.onSeen(asked, view.context, { met, shown: seen, isHeld: isRepaired });
@@ -124,8 +124,8 @@ export class MapModel implements Model {
       op: edits === undefined ? { kind: "delete" } : editMapOf(edits, asked.operationId),
       context: sending.context,
       onAcknowledged: (context, view) => {
-        const turn = sending.onAcknowledged();
-        if (sending.isFirst) for (const adding of superseded) adding.taken.push({ turn, parts: asked.parts });
+        const tick = sending.onAcknowledged();
+        if (sending.isFirst) for (const adding of superseded) adding.taken.push({ tick, parts: asked.parts });
         for (const { place, attempt } of counterChanges)
           attempt.onAcknowledged(context, view && counterView(view, place));
         if (view === undefined) return;
@@ -202,7 +202,7 @@ export class MapModel implements Model {
     if (fields.mayBeRemoved(adding)) return true;
     if (SETS.includes(adding.place)) return false;
     return [...fields.addings].some(
-      (other) => other.place === adding.place && other.endTurn > adding.turn && fields.mayBeRemoved(other),
+      (other) => other.place === adding.place && other.endTick > adding.tick && fields.mayBeRemoved(other),
     );
   }
 
@@ -214,9 +214,9 @@ export class MapModel implements Model {
     asked: ClientOperation,
     fields: ObservedRemoveModel,
     { place, value }: Pick<AddedValue, "place" | "value">,
-    turn: number,
+    tick: number,
   ): readonly AddedValue[] {
-    const shown = fields.shownBy(asked, { place, value }, turn);
+    const shown = fields.shownBy(asked, { place, value }, tick);
     if (shown.some((adding) => fields.hasOutlived(adding))) this.world.noted.add(ADD_WON);
     this.world.checks.count("fieldGone");
     if (shown.length === 0) {

@@ -65,9 +65,9 @@ export interface ModelWorld {
   readonly carrierAgeMaxMs: number;
 }
 
-/** An acknowledgement: at this turn, by so many owners. */
+/** An acknowledgement: at this tick, by so many owners. */
 export interface Acknowledgement {
-  readonly turn: number;
+  readonly tick: number;
   readonly parts: readonly OwnerCount[];
   /**
    * The owners that knew the value by the stamp under which it was read. Only removed or replaced values with an id
@@ -85,16 +85,16 @@ export interface Acknowledgement {
  */
 export type Known = readonly OwnerCount[] | undefined;
 
-/** Whether a read that began at `turn` had to meet one of these facts. */
+/** Whether a read that began at `tick` had to meet one of these facts. */
 export function mustSee(
   owners: Owners,
   facts: readonly Acknowledgement[],
   { key, parts }: Pick<ClientOperation, "key" | "parts">,
-  turn: number,
+  tick: number,
 ): boolean {
   return facts.some(
     (fact) =>
-      fact.turn < turn &&
+      fact.tick < tick &&
       owners.mustMeet(key, fact.parts, parts) &&
       (fact.known === undefined || owners.mustMeet(key, fact.known, parts)),
   );
@@ -121,7 +121,7 @@ export function expectedOf<Written extends Pick<AddedValue, "held">>(
 }
 
 /** Numbers for the order in which operations begin and end at the clients. */
-export class Turns {
+export class Ticks {
   private last = 0;
 
   next(): number {
@@ -142,12 +142,12 @@ export interface AddedValue {
   readonly value: string;
   /** Whether the change has an id. */
   readonly isNamed: boolean;
-  /** The turn of the first try. */
-  readonly turn: number;
+  /** The tick of the first try. */
+  readonly tick: number;
   /** The number of tries that were not refused. With an id, all tries are one change. */
   tries: number;
-  /** The turn after which the value cannot be added any more. */
-  endTurn: number;
+  /** The tick after which the value cannot be added any more. */
+  endTick: number;
   /** The owners that acknowledged the value. */
   held: readonly OwnerCount[] | undefined;
   /** The removals that had to see the value. */
@@ -159,16 +159,16 @@ export type VisibleValues = ReadonlyMap<AddedValue, Known>;
 
 interface Removing {
   takes(adding: AddedValue): boolean;
-  /** The last turn that the removal may have seen: it cannot have seen anything that began later. */
-  seenTurn: number;
-  /** The turn in which the removal was acknowledged; 0 before that. */
-  endTurn: number;
+  /** The last tick that the removal may have seen: it cannot have seen anything that began later. */
+  seenTick: number;
+  /** The tick at which the removal was acknowledged; 0 before that. */
+  endTick: number;
 }
 
 /** The last answer to a client. */
 interface Session {
   readonly context: Context;
-  readonly turn: number;
+  readonly tick: number;
   /** Values that the answer had to meet. */
   readonly met: VisibleValues;
 }
@@ -196,7 +196,7 @@ interface PendingChange {
  */
 export class ObservedRemoveModel {
   readonly addings = new Set<AddedValue>();
-  readonly turns = new Turns();
+  readonly ticks = new Ticks();
   private readonly removings = new Set<Removing>();
   private readonly sessions = new Map<number, Session>();
   /** Values of changes with an id, by `ClientOperation.operationId`; may be empty. */
@@ -217,7 +217,7 @@ export class ObservedRemoveModel {
     const met = session?.met ?? this.metFirst(asked);
     const isFirst = !isNamed || !this.named.has(asked.operationId);
     const addings = this.addValues(asked, brought, isNamed);
-    const removing = { takes: takes ?? (() => false), seenTurn: session?.turn ?? Number.POSITIVE_INFINITY, endTurn: 0 };
+    const removing = { takes: takes ?? (() => false), seenTick: session?.tick ?? Number.POSITIVE_INFINITY, endTick: 0 };
     if (takes !== undefined) this.removings.add(removing);
     return {
       context: session?.context ?? EMPTY_CONTEXT,
@@ -225,18 +225,18 @@ export class ObservedRemoveModel {
       seen: session?.met ?? new Map(),
       isFirst,
       onAcknowledged: () => {
-        const turn = this.turns.next();
-        removing.endTurn = turn;
-        removing.seenTurn = Math.min(removing.seenTurn, turn);
+        const tick = this.ticks.next();
+        removing.endTick = tick;
+        removing.seenTick = Math.min(removing.seenTick, tick);
         for (const adding of addings) {
           adding.held = heldByMore(adding.held ?? [], asked.parts);
-          adding.endTurn = turn;
+          adding.endTick = tick;
         }
         // Of a change that was tried before, an earlier try may be the one that happened.
         if (isFirst)
           for (const [adding, known] of met)
-            if (removing.takes(adding)) adding.taken.push({ turn, parts: asked.parts, known });
-        return turn;
+            if (removing.takes(adding)) adding.taken.push({ tick, parts: asked.parts, known });
+        return tick;
       },
       onRefused: () => {
         this.removings.delete(removing);
@@ -255,7 +255,7 @@ export class ObservedRemoveModel {
     const seen = [...met.keys(), ...shown].map((adding): [AddedValue, Known] => {
       return [adding, adding.isNamed ? heldByMore(met.get(adding) ?? [], knowers) : undefined];
     });
-    this.sessions.set(client, { context, turn: this.turns.next(), met: new Map(seen) });
+    this.sessions.set(client, { context, tick: this.ticks.next(), met: new Map(seen) });
   }
 
   /** Values that a read of these owners must meet, because enough owners acknowledged them. */
@@ -274,10 +274,10 @@ export class ObservedRemoveModel {
     return new Map([...this.metBy(key, firstParts).keys()].map((adding) => [adding, undefined]));
   }
 
-  /** Writes of this value that a read which began at `turn` may still see. */
-  shownBy(asked: ClientOperation, { place, value }: Pick<AddedValue, "place" | "value">, turn: number): AddedValue[] {
+  /** Writes of this value that a read which began at `tick` may still see. */
+  shownBy(asked: ClientOperation, { place, value }: Pick<AddedValue, "place" | "value">, tick: number): AddedValue[] {
     return [...this.addings].filter(
-      (adding) => adding.place === place && adding.value === value && !mustSee(this.owners, adding.taken, asked, turn),
+      (adding) => adding.place === place && adding.value === value && !mustSee(this.owners, adding.taken, asked, tick),
     );
   }
 
@@ -287,14 +287,14 @@ export class ObservedRemoveModel {
   }
 
   mayBeRemoved(adding: AddedValue): boolean {
-    for (const removing of this.removings) if (removing.takes(adding) && adding.turn < removing.seenTurn) return true;
+    for (const removing of this.removings) if (removing.takes(adding) && adding.tick < removing.seenTick) return true;
     return false;
   }
 
   /** Whether a removal that has ended would have removed the value, but cannot have seen it. */
   hasOutlived(adding: AddedValue): boolean {
     for (const removing of this.removings)
-      if (removing.takes(adding) && removing.endTurn > adding.turn && adding.turn >= removing.seenTurn) return true;
+      if (removing.takes(adding) && removing.endTick > adding.tick && adding.tick >= removing.seenTick) return true;
     return false;
   }
 
@@ -304,10 +304,10 @@ export class ObservedRemoveModel {
     isNamed: boolean,
   ): readonly AddedValue[] {
     const earlier = isNamed ? this.named.get(operationId) : undefined;
-    const turn = this.turns.next();
-    const endTurn = Number.POSITIVE_INFINITY;
+    const tick = this.ticks.next();
+    const endTick = Number.POSITIVE_INFINITY;
     const addings =
-      earlier ?? brought.map((each) => ({ ...each, isNamed, turn, tries: 0, endTurn, held: undefined, taken: [] }));
+      earlier ?? brought.map((each) => ({ ...each, isNamed, tick, tries: 0, endTick, held: undefined, taken: [] }));
     for (const adding of addings) {
       adding.tries++;
       this.addings.add(adding);

@@ -31,25 +31,25 @@ interface Held extends OwnerCount {
   readonly stamp: Stamp;
 }
 
-/** An acknowledged put: the turn and the true time of its answer, and when its call began. */
+/** An acknowledged put: the tick and the true time of its answer, and when its call began. */
 interface Answered {
-  readonly turn: number;
+  readonly tick: number;
   readonly atMs: number;
   readonly begunMs: number;
 }
 
 /** The state of the checker when an operation began. */
-export interface Ticket {
+export interface OperationStart {
   readonly key: number;
   readonly name: string;
   /** How many owners answer at the operation's level, per datacenter. */
   readonly parts: readonly OwnerCount[];
   /** The stamps that these owners have in common with earlier operations, unless a fault excuses them. */
   readonly promised: readonly Held[];
-  /** The ticket of the first try, if this is a later one. */
-  readonly first?: Ticket;
+  /** The start of the first try, if this is a later one. */
+  readonly first?: OperationStart;
   /** The number of operations that had begun. */
-  readonly turn: number;
+  readonly tick: number;
   /** The true time when the operation began. */
   readonly atMs: number;
 }
@@ -85,15 +85,15 @@ interface KeyHistory {
   readonly answered: Map<string, Answered>;
   /** The retried puts that no read has followed since they were overwritten. */
   readonly retried: Set<Answered>;
-  /** The acknowledged writes, with the turn in which each began. */
-  readonly written: { readonly stamp: Stamp; readonly turn: number }[];
+  /** The acknowledged writes, with the tick at which each began. */
+  readonly written: { readonly stamp: Stamp; readonly tick: number }[];
   /** For each value, the number of tries that were not refused. */
   readonly attempted: Map<string, number>;
   /** Deletes and expiring writes that may have happened. */
   readonly vanishings: Set<Vanishing>;
   /** Values that expire. */
   readonly expiring: Map<string, Expiry>;
-  /** For each stamp and judge, the turn in which the value was first found to have expired. */
+  /** For each stamp and judge, the tick at which the value was first found to have expired. */
   readonly expired: Map<string, number>;
 }
 
@@ -119,7 +119,7 @@ export class Checker {
   /** The key that each stamp belongs to; and the stamps of acknowledged puts. */
   private readonly stamped = new Map<string, number>();
   private readonly acknowledged = new Set<string>();
-  private turn = 0;
+  private tick = 0;
 
   /**
    * `forgets`: whether the tombstone of a delete at that true time may have been collected. Older values must not
@@ -132,18 +132,18 @@ export class Checker {
   ) {}
 
   /** Begins an operation that a node of `datacenter` coordinates. */
-  begin(key: number, name: string, level: Level, datacenter?: string): Ticket {
+  begin(key: number, name: string, level: Level, datacenter?: string): OperationStart {
     const parts = this.owners.partsOf(key, level, datacenter);
     const promised = this.historyOf(key).held.filter((held) => this.owners.overlap(key, [held], parts));
-    return { key, name, parts, promised, turn: ++this.turn, atMs: this.time.nowMs() };
+    return { key, name, parts, promised, tick: ++this.tick, atMs: this.time.nowMs() };
   }
 
   /**
-   * The ticket of a repeated write. Its stamp must be above all stamps that were stored when the client began the call,
+   * The start of a repeated write. Its stamp must be above all stamps that were stored when the client began the call,
    * not when it repeated it: the nodes of the two tries may be in two datacenters, which know of different writes.
    */
-  repeated(ticket: Ticket, first: Ticket): Ticket {
-    return ticket === first ? ticket : { ...ticket, first, turn: first.turn, atMs: first.atMs };
+  repeated(opStart: OperationStart, first: OperationStart): OperationStart {
+    return opStart === first ? opStart : { ...opStart, first, tick: first.tick, atMs: first.atMs };
   }
 
   /** A value is about to be written; from now on reads may return it. */
@@ -173,11 +173,11 @@ export class Checker {
   }
 
   /** A read found nothing, without a stamp. Returns whether there had been a value. */
-  onAbsent(ticket: Ticket): boolean {
-    const floor = this.countedFloorOf(ticket);
+  onAbsent(opStart: OperationStart): boolean {
+    const floor = this.countedFloorOf(opStart);
     if (floor === undefined) return false;
     const { time } = this;
-    const causes = [...this.historyOf(ticket.key).vanishings].filter(
+    const causes = [...this.historyOf(opStart.key).vanishings].filter(
       ({ stamp, atMs, expiresAtMs }) =>
         (stamp === undefined
           ? time.latestStampMs(atMs + ATTEMPT_MS_MAX) * 1000 >= floor.timeUs
@@ -185,66 +185,66 @@ export class Checker {
         (expiresAtMs === undefined || time.nowMs() + time.offMs(atMs) >= expiresAtMs),
     );
     this.checks.count("rangeGap", causes.length > 0 && causes.every(({ stamp }) => stamp === undefined));
-    if (causes.length === 0) this.violate(ticket, "passed over what was held", undefined);
+    if (causes.length === 0) this.violate(opStart, "passed over what was held", undefined);
     return true;
   }
 
   /** Records an acknowledged write. `seen` is the context that the write carried. */
-  onWritten(ticket: Ticket, value: string | undefined, context: Context, seen: Context): void {
+  onWritten(opStart: OperationStart, value: string | undefined, context: Context, seen: Context): void {
     const stamp = lastStampOf(context) as Stamp;
     const id = idOf(stamp);
     // A repeated write that found a newer one has no stamp of its own, only one right below that.
     if (stamp.actor !== CLIENT) {
-      this.onValue(ticket, stamp, id, value ?? GONE);
+      this.onValue(opStart, stamp, id, value ?? GONE);
       // A repeated delete is answered with the stamp of whichever delete or expired value it finds.
       if (value !== undefined) {
-        if (this.acknowledged.has(id)) this.violate(ticket, "two writes have one stamp", stamp);
+        if (this.acknowledged.has(id)) this.violate(opStart, "two writes have one stamp", stamp);
         this.acknowledged.add(id);
       }
       if (lastStampOf(seen) !== undefined) this.checks.count("aboveContext");
-      if (!isBelow(lastStampOf(seen), stamp)) this.violate(ticket, "acknowledged below its own context", stamp);
+      if (!isBelow(lastStampOf(seen), stamp)) this.violate(opStart, "acknowledged below its own context", stamp);
     }
-    if (isBelow(stamp, this.countedFloorOf(ticket))) this.violate(ticket, "acknowledged below what was there", stamp);
-    const { answered, retried, written } = this.historyOf(ticket.key);
+    if (isBelow(stamp, this.countedFloorOf(opStart))) this.violate(opStart, "acknowledged below what was there", stamp);
+    const { answered, retried, written } = this.historyOf(opStart.key);
     if (value !== undefined) {
-      const answer = { turn: this.turn, atMs: this.time.nowMs(), begunMs: ticket.atMs };
+      const answer = { tick: this.tick, atMs: this.time.nowMs(), begunMs: opStart.atMs };
       answered.set(value, answer);
-      if (ticket.first !== undefined) retried.add(answer);
+      if (opStart.first !== undefined) retried.add(answer);
     }
-    written.push({ stamp, turn: ticket.turn });
-    this.onHeld(ticket, stamp);
+    written.push({ stamp, tick: opStart.tick });
+    this.onHeld(opStart, stamp);
   }
 
   /**
-   * Records an acknowledged clear of one cell. `asked` is the ticket of its question to the owners, who may not trust a
+   * Records an acknowledged clear of one cell. `asked` is the opStart of its question to the owners, who may not trust a
    * stamp above `trustedUs`.
    */
-  onCleared(ticket: Ticket, stamp: Stamp, asked: Ticket, trustedUs: number): void {
+  onCleared(opStart: OperationStart, stamp: Stamp, asked: OperationStart, trustedUs: number): void {
     const floor = this.floorOf(asked);
     if (floor !== undefined && this.checks.count("clearCovers", floor.timeUs > trustedUs) && isBelow(stamp, floor))
       this.violate(asked, "cleared below what was there", stamp);
-    this.onHeld(ticket, stamp);
+    this.onHeld(opStart, stamp);
   }
 
   /**
    * Checks a new stamp. A write that comes late must not be stamped above what was written after its client had been
    * answered.
    */
-  private onNewStamp(ticket: Ticket, stamp: Stamp, value: string): void {
-    const { answered, written } = this.historyOf(ticket.key);
+  private onNewStamp(opStart: OperationStart, stamp: Stamp, value: string): void {
+    const { answered, written } = this.historyOf(opStart.key);
     const answer = answered.get(value);
     if (answer === undefined || this.time.mayHideDelay(answer.begunMs)) return;
     // An attempt that came in time wins too if its stamp was ahead, as any write with an unknown outcome may.
     if (stamp.timeUs <= this.time.latestStampMs(answer.atMs) * 1000) return;
-    if (written.some((later) => later.turn > answer.turn && isBelow(later.stamp, stamp)))
-      this.violate(ticket, `came back above a later write: ${value}`, stamp);
+    if (written.some((later) => later.tick > answer.tick && isBelow(later.stamp, stamp)))
+      this.violate(opStart, `came back above a later write: ${value}`, stamp);
   }
 
   /** A late attempt that loses is never seen. So `onNewStamp` counts as made when a read could have shown one. */
   private countRetried(key: number): void {
     const { retried, written } = this.historyOf(key);
     for (const answer of retried) {
-      if ((written.at(-1)?.turn ?? 0) <= answer.turn) continue;
+      if ((written.at(-1)?.tick ?? 0) <= answer.tick) continue;
       retried.delete(answer);
       this.checks.count("lateWrite", this.time.mayHideDelay(answer.begunMs));
     }
@@ -254,13 +254,13 @@ export class Checker {
    * A delete of what its client had read was acknowledged. Its stamp comes directly after that, so that every later
    * write wins.
    */
-  onTaken(ticket: Ticket, context: Context, seen: Context): void {
+  onTaken(opStart: OperationStart, context: Context, seen: Context): void {
     const stamp = lastStampOf(context) as Stamp;
     const isExact = compareStamps(stamp, stampAfter(lastStampOf(seen) as Stamp)) === 0;
     this.checks.count("taken");
-    if (!isExact) this.violate(ticket, "deleted more than it had seen", stamp);
-    this.onValue(ticket, stamp, idOf(stamp), GONE);
-    this.onHeld(ticket, stamp);
+    if (!isExact) this.violate(opStart, "deleted more than it had seen", stamp);
+    this.onValue(opStart, stamp, idOf(stamp), GONE);
+    this.onHeld(opStart, stamp);
   }
 
   /**
@@ -268,23 +268,23 @@ export class Checker {
    * enough owners store the value now. `judge` is the process that decided what has expired, if its clock does not go
    * back.
    */
-  onRead(ticket: Ticket, { contents, context }: View, isRepaired: boolean, judge?: string): void {
+  onRead(opStart: OperationStart, { contents, context }: View, isRepaired: boolean, judge?: string): void {
     const stamp = lastStampOf(context);
-    const mayBeMark = contents.length === 0 && this.cleared.has(ticket.key);
+    const mayBeMark = contents.length === 0 && this.cleared.has(opStart.key);
     const isForgotten =
-      (stamp === undefined || mayBeMark || this.isLate(ticket.key, stamp)) && this.mayBeForgotten(ticket);
-    if (isBelow(stamp, this.countedFloorOf(ticket, isForgotten)) && !isForgotten)
-      this.violate(ticket, "read less than was held", stamp);
+      (stamp === undefined || mayBeMark || this.isLate(opStart.key, stamp)) && this.mayBeForgotten(opStart);
+    if (isBelow(stamp, this.countedFloorOf(opStart, isForgotten)) && !isForgotten)
+      this.violate(opStart, "read less than was held", stamp);
     if (stamp === undefined) return;
-    this.countRetried(ticket.key);
+    this.countRetried(opStart.key);
     const [content] = contents;
     const value = content === undefined ? GONE : Buffer.from(content.value).toString();
     const id = idOf(stamp);
-    this.onValue(ticket, stamp, id, value);
-    const { values, expiring } = this.historyOf(ticket.key);
+    this.onValue(opStart, stamp, id, value);
+    const { values, expiring } = this.historyOf(opStart.key);
     if (value === GONE && expiring.has(values.get(id) ?? GONE)) this.checks.count("staysExpired", judge === undefined);
-    if (judge !== undefined) this.onJudged(ticket, stamp, value, `${id} ${judge}`);
-    if (isRepaired) this.onHeld(ticket, stamp);
+    if (judge !== undefined) this.onJudged(opStart, stamp, value, `${id} ${judge}`);
+    if (isRepaired) this.onHeld(opStart, stamp);
   }
 
   /** The stamp that a client sends if it has read everything. */
@@ -298,9 +298,9 @@ export class Checker {
   }
 
   /** Whether the tombstone that a read had to see may have been collected. */
-  private mayBeForgotten(ticket: Ticket): boolean {
-    const { key } = ticket;
-    const floor = this.floorOf(ticket);
+  private mayBeForgotten(opStart: OperationStart): boolean {
+    const { key } = opStart;
+    const floor = this.floorOf(opStart);
     const floorMs = (floor?.timeUs ?? 0) / 1000;
     return [...this.historyOf(key).vanishings].some(
       ({ atMs, stamp }) =>
@@ -314,7 +314,7 @@ export class Checker {
     parts,
     promised,
     first,
-  }: Pick<Ticket, "key" | "parts" | "promised" | "first">): Stamp | undefined {
+  }: Pick<OperationStart, "key" | "parts" | "promised" | "first">): Stamp | undefined {
     let floor: Stamp | undefined;
     for (const held of promised) if (this.owners.mustMeet(key, [held], parts)) floor = later(floor, held.stamp);
     const firstFloor = first === undefined ? floor : this.floorOf(first);
@@ -322,9 +322,9 @@ export class Checker {
   }
 
   /** Like `floorOf`, and counts the check of the highest stamp that was promised. */
-  private countedFloorOf(ticket: Ticket, isExcused = false): Stamp | undefined {
-    const floor = this.floorOf(ticket);
-    const { key, promised } = ticket.first ?? ticket;
+  private countedFloorOf(opStart: OperationStart, isExcused = false): Stamp | undefined {
+    const floor = this.floorOf(opStart);
+    const { key, promised } = opStart.first ?? opStart;
     const [top] = promised.toSorted((a, b) => compareStamps(b.stamp, a.stamp) || b.count - a.count);
     if (top === undefined) return floor;
     const check = top.count === 0 ? "hinted" : this.owners.isMajority(key, top) ? "majority" : "minority";
@@ -332,7 +332,7 @@ export class Checker {
     return floor;
   }
 
-  private onHeld({ key, parts }: Ticket, stamp: Stamp): void {
+  private onHeld({ key, parts }: OperationStart, stamp: Stamp): void {
     const history = this.historyOf(key);
     for (const part of parts) {
       const held = { ...part, stamp };
@@ -341,8 +341,8 @@ export class Checker {
     }
   }
 
-  private onValue(ticket: Ticket, stamp: Stamp, id: string, value: string): void {
-    const { values, deletedMs, attempted, expiring } = this.historyOf(ticket.key);
+  private onValue(opStart: OperationStart, stamp: Stamp, id: string, value: string): void {
+    const { values, deletedMs, attempted, expiring } = this.historyOf(opStart.key);
     // The stamp that a delete was answered with may turn out to be that of a value which had expired by then.
     const expiry = expiring.get(value);
     if (expiry !== undefined && deletedMs.has(id) && this.earliestMs(expiry) <= (deletedMs.get(id) as number)) {
@@ -352,26 +352,26 @@ export class Checker {
     const known = values.get(id);
     this.checks.count("origin");
     this.countExpiry(expiry ?? expiring.get(known ?? GONE));
-    if (value !== GONE || !this.cleared.has(ticket.key)) {
+    if (value !== GONE || !this.cleared.has(opStart.key)) {
       // A delete of what its client has seen takes its stamp from a context, and two keys may have the same context.
-      const isShared = (this.stamped.get(id) ?? ticket.key) !== ticket.key && !this.isLate(ticket.key, stamp);
-      if (isShared) this.violate(ticket, "two keys have one stamp", stamp);
-      this.stamped.set(id, ticket.key);
+      const isShared = (this.stamped.get(id) ?? opStart.key) !== opStart.key && !this.isLate(opStart.key, stamp);
+      if (isShared) this.violate(opStart, "two keys have one stamp", stamp);
+      this.stamped.set(id, opStart.key);
     }
     if (value !== GONE && (attempted.get(value) ?? 0) < 1)
-      this.violate(ticket, `read what nobody wrote: ${value}`, stamp);
+      this.violate(opStart, `read what nobody wrote: ${value}`, stamp);
     if (known === undefined) {
-      this.onNewStamp(ticket, stamp, value);
-      const isDelete = value === GONE && ticket.name.startsWith("delete");
+      this.onNewStamp(opStart, stamp, value);
+      const isDelete = value === GONE && opStart.name.startsWith("delete");
       if (value !== GONE || isDelete) values.set(id, value);
       if (isDelete) deletedMs.set(id, this.time.nowMs());
     } else if (known !== value && !(value === GONE && expiring.has(known))) {
-      this.violate(ticket, `one stamp has two values: ${known} and ${value}`, stamp);
+      this.violate(opStart, `one stamp has two values: ${known} and ${value}`, stamp);
     } else if (known !== value && this.time.nowMs() < this.earliestMs(expiring.get(known) as Expiry)) {
-      this.violate(ticket, `gone before its time: ${known}`, stamp);
+      this.violate(opStart, `gone before its time: ${known}`, stamp);
     }
-    if (expiry !== undefined && ticket.atMs > expiry.byMs + this.time.offMs(ticket.atMs))
-      this.violate(ticket, `read after its time: ${value}`, stamp);
+    if (expiry !== undefined && opStart.atMs > expiry.byMs + this.time.offMs(opStart.atMs))
+      this.violate(opStart, `read after its time: ${value}`, stamp);
   }
 
   /** The true time from which some clock may have taken a value for expired. */
@@ -390,18 +390,18 @@ export class Checker {
    * range decides on its first cells before it has read the last, so only values that had expired before it began
    * count.
    */
-  private onJudged(ticket: Ticket, stamp: Stamp, value: string, judged: string): void {
-    const { expired } = this.historyOf(ticket.key);
-    const foundTurn = expired.get(judged);
-    if (value === GONE) expired.set(judged, foundTurn ?? this.turn);
-    else if (foundTurn !== undefined && foundTurn < ticket.turn) {
-      this.violate(ticket, `read what had expired: ${value}`, stamp);
+  private onJudged(opStart: OperationStart, stamp: Stamp, value: string, judged: string): void {
+    const { expired } = this.historyOf(opStart.key);
+    const foundTick = expired.get(judged);
+    if (value === GONE) expired.set(judged, foundTick ?? this.tick);
+    else if (foundTick !== undefined && foundTick < opStart.tick) {
+      this.violate(opStart, `read what had expired: ${value}`, stamp);
     }
   }
 
-  private violate(ticket: Ticket, what: string, stamp: Stamp | undefined): void {
+  private violate(opStart: OperationStart, what: string, stamp: Stamp | undefined): void {
     this.violations.push(
-      `${ticket.name}: ${what} (${textOf(stamp)}, expected at least ${textOf(this.floorOf(ticket))})`,
+      `${opStart.name}: ${what} (${textOf(stamp)}, expected at least ${textOf(this.floorOf(opStart))})`,
     );
   }
 

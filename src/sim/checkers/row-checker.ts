@@ -105,10 +105,10 @@ export class RowChecker {
   }
 
   private checkRegister(cell: number, { name, level, datacenter, readRepair }: PageAsked): CellCheck {
-    const ticket = this.checker.begin(cell, `${name} cell ${cell}`, level, datacenter);
+    const opStart = this.checker.begin(cell, `${name} cell ${cell}`, level, datacenter);
     const onAnswer: CellCheck["onAnswer"] = (view, judge) => {
-      if (view !== undefined) this.checker.onRead(ticket, view, readRepair, judge);
-      else if (this.checker.onAbsent(ticket)) this.noted.add(RANGE_GAP);
+      if (view !== undefined) this.checker.onRead(opStart, view, readRepair, judge);
+      else if (this.checker.onAbsent(opStart)) this.noted.add(RANGE_GAP);
     };
     return { sort: sortOfCell(cell), onAnswer };
   }

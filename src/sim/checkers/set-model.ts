@@ -25,7 +25,7 @@ export class SetModel implements Model {
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
-    const turn = model.turns.next();
+    const tick = model.ticks.next();
     const met = model.metBy(asked.key, asked.parts);
     const expected = expectedOf(this.world, "elementKept", asked, model.addings);
     return (view) => {
@@ -33,7 +33,7 @@ export class SetModel implements Model {
       for (const adding of expected())
         if (!shown.has(adding.value) && !model.mayBeRemoved(adding))
           this.violate(asked, `lost an element: ${adding.value}`);
-      const seen = [...shown].flatMap((element) => this.onShown(asked, model, element, turn));
+      const seen = [...shown].flatMap((element) => this.onShown(asked, model, element, tick));
       model.onSeen(asked, view.context, { met, shown: seen, isHeld: isRepaired });
     };
   }
@@ -69,10 +69,10 @@ export class SetModel implements Model {
     asked: ClientOperation,
     model: ObservedRemoveModel,
     value: string,
-    turn: number,
+    tick: number,
   ): readonly AddedValue[] {
     const element = { place: HERE, value };
-    const shown = model.shownBy(asked, element, turn);
+    const shown = model.shownBy(asked, element, tick);
     this.world.checks.count("elementGone");
     if (shown.length === 0) {
       const what = model.wasWritten(element) ? "read what had been removed" : "read what nobody added";

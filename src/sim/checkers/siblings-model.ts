@@ -12,7 +12,7 @@ import type { View } from "../../core/crdt/lattice.js";
 import { utf8 } from "../../util/bytes.js";
 import type { Change } from "../script/script.js";
 import type { Acknowledgement, Attempt, ClientOperation, Known, Model, ModelWorld } from "./model.js";
-import { expectedOf, mustSee, Turns } from "./model.js";
+import { expectedOf, mustSee, Ticks } from "./model.js";
 import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
 
 interface Expiry {
@@ -64,17 +64,17 @@ export const SIBLING_EXPIRED = "a sibling expired";
 
 export class SiblingsModel implements Model {
   private readonly keys = new Map<number, KeyModel>();
-  private readonly turns = new Turns();
+  private readonly ticks = new Ticks();
 
   constructor(private readonly world: ModelWorld) {}
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
-    const turn = this.turns.next();
+    const tick = this.ticks.next();
     const atMs = this.world.nowMs();
     const expected = expectedOf(this.world, "siblingKept", asked, model.live);
     return (view) => {
-      const shown = this.shownTo(asked, model, view, turn, atMs);
+      const shown = this.shownTo(asked, model, view, tick, atMs);
       for (const value of expected()) {
         if (value.successors > 0 || shown.has(value)) continue;
         if (this.world.nowMs() + this.world.clocksOffMs(value.sinceMs) < value.expiry.fromMs)
@@ -113,15 +113,15 @@ export class SiblingsModel implements Model {
       context,
       onAcknowledged: (answered) => {
         model.blindDeletes.delete(replaces);
-        const turn = this.turns.next();
+        const tick = this.ticks.next();
         const { parts } = asked;
         // Which values the owner of a blind delete stored is known to that owner only. Of a write that was tried
         // before, an earlier try may be the one that happened.
         const isKnown = !isBlindDelete && (value === undefined || value.tries === 1);
         for (const [old, shown] of isKnown ? seen : [])
           if (this.world.checks.count("siblingGone", this.mayHaveTwoStamps(old, shown)))
-            old.replaced.push({ turn, parts, known: shown.known });
-        for (const old of certain) old.replaced.push({ turn, parts });
+            old.replaced.push({ tick, parts, known: shown.known });
+        for (const old of certain) old.replaced.push({ tick, parts });
         if (value !== undefined) value.held = heldByMore(value.held ?? [], parts);
         const own = value === undefined ? [] : [[value, { atMs, known: knownBy(value, parts) }] as const];
         model.sessions.set(asked.client, { context: answered, seen: new Map([...seen, ...own]) });
@@ -136,7 +136,7 @@ export class SiblingsModel implements Model {
     };
   }
 
-  private shownTo(asked: ClientOperation, model: KeyModel, { contents }: View, turn: number, atMs: number): Set<Value> {
+  private shownTo(asked: ClientOperation, model: KeyModel, { contents }: View, tick: number, atMs: number): Set<Value> {
     const shown = new Set<Value>();
     for (const content of contents) {
       const text = Buffer.from(content.value).toString();
@@ -151,7 +151,7 @@ export class SiblingsModel implements Model {
       const isOverdue = overdueMs > 0 && overdueMs > this.world.clocksOffMs(atMs);
       if (value.expiry !== NEVER) this.world.checks.count("siblingExpiry", overdueMs > 0 && !isOverdue);
       if (isOverdue) this.violate(asked, `read what had expired: ${text}`);
-      if (mustSee(this.world.owners, value.replaced, asked, turn))
+      if (mustSee(this.world.owners, value.replaced, asked, tick))
         this.violate(asked, `read what had been replaced: ${text}`);
     }
     return shown;

@@ -1,7 +1,7 @@
-/** The order in which a queue hands out turns. A key in capitals is written, and any other only read. */
+/** The order in which a queue hands out tickets. A key in capitals is written, and any other only read. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { TurnQueue, type TurnRequest } from "../../../src/core/agreement/tickets/ticket-queue.js";
+import { TicketQueue, type TicketRequest } from "../../../src/core/agreement/tickets/ticket-queue.js";
 import { SimClock } from "../../../src/sim/clock.js";
 
 const HOLD_MS = 100;
@@ -9,14 +9,14 @@ const WAIT_MS = 1000;
 
 function newQueue() {
   const clock = new SimClock();
-  const queue = new TurnQueue({ self: "keeper", clock, later: (step) => step() });
+  const queue = new TicketQueue({ self: "keeper", clock, later: (step) => step() });
   const answers: string[] = [];
-  const take = (number: number, letters: string, more: Partial<TurnRequest> & { seenUs?: number } = {}) => {
+  const take = (number: number, letters: string, more: Partial<TicketRequest> & { seenUs?: number } = {}) => {
     const keys = [...letters].map((key) => ({ name: key.toLowerCase(), isShared: key >= "a", seenUs: more.seenUs }));
     const usual = { number, keys, hasLost: false, caller: undefined, waitMs: WAIT_MS, holdMs: HOLD_MS };
-    queue.take("peer", { kind: "take-turn", ...usual, ...more }, ({ status }) => answers.push(`${number} ${status}`));
+    queue.take("peer", { kind: "take-ticket", ...usual, ...more }, ({ status }) => answers.push(`${number} ${status}`));
   };
-  const end = (number: number, madeUs?: number) => queue.end("peer", { kind: "end-turn", number, madeUs, unmet: [] });
+  const end = (number: number, madeUs?: number) => queue.end("peer", { kind: "end-ticket", number, madeUs, unmet: [] });
   const expect = (...expected: string[]) => assert.deepEqual(answers.splice(0), expected);
   return { clock, take, end, expect };
 }
@@ -64,7 +64,7 @@ test("losers without a name hold up no attempt, and all are answered when three 
   expect("1 granted", "2 granted", "3 outdated", "4 outdated");
 });
 
-test("waits and turns end by themselves, and a silent node loses all its places at once", () => {
+test("waits and tickets end by themselves, and a silent node loses all its places at once", () => {
   const { clock, take, expect } = newQueue();
   take(0, "AA");
   take(0, "A");

@@ -79,7 +79,7 @@ test("calls at the same time count once, earlier ones only if they were answered
   const rows = [new Uint8Array(16)];
   const sent = (to: string, sentMs: number) => ({ to, sentMs, request: { kind: "read", rows } as const });
   const waits = () =>
-    calls.waits({ rows, turns: [], kinds: [], bucket: undefined }, [sent("n4", 0), sent("n5", 250)], 100, 300);
+    calls.waits({ rows, tickets: [], kinds: [], bucket: undefined }, [sent("n4", 0), sent("n5", 250)], 100, 300);
   calls.onEnded(sent("n2", 50), 150, true);
   calls.onEnded(sent("n2", 120), 200, true);
   calls.onEnded(sent("n3", 50), 250, false);

@@ -25,7 +25,7 @@ import { SQLITE_MUTANTS } from "./sqlite-mutants.js";
 import { TABLE_MUTANTS } from "./table-mutants.js";
 import { HINT_MUTANTS, REAPER_MUTANTS } from "./tombstone-mutants.js";
 import { DIRECTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from "./transaction-mutants.js";
-import { TURN_MUTANTS } from "./ticket-mutants.js";
+import { TICKET_MUTANTS } from "./ticket-mutants.js";
 import { LATTICE_MUTANTS, MINTING_MUTANTS } from "./update-mutants.js";
 import { VALIDATION_MUTANTS } from "./validation-mutants.js";
 
@@ -52,7 +52,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DIRECTORY_MUTANTS,
   ...TRANSACTION_MUTANTS,
   ...DIRECTED_TRANSACTION_MUTANTS,
-  ...TURN_MUTANTS,
+  ...TICKET_MUTANTS,
   ...ITEM_MUTANTS,
   ...VALIDATION_MUTANTS,
   ...AGREEMENT_MUTANTS,

@@ -184,8 +184,8 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "sim/checkers/registers.js",
-        find: "!== ticket.key && !this.isLate(ticket.key, stamp)",
-        replace: "!== ticket.key",
+        find: "!== opStart.key && !this.isLate(opStart.key, stamp)",
+        replace: "!== opStart.key",
       },
     ],
   },

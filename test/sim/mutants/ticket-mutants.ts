@@ -3,10 +3,10 @@
 import type { DirectedMutant } from "./mutant.js";
 
 const QUEUED = "core/agreement/transactions/queued-transaction.js";
-const TURNS = "core/agreement/tickets/tickets.js";
+const TICKETS = "core/agreement/tickets/tickets.js";
 const CONTENTION = "core/agreement/transactions/contention.test";
 
-export const TURN_MUTANTS: readonly DirectedMutant[] = [
+export const TICKET_MUTANTS: readonly DirectedMutant[] = [
   {
     name: "early-refusal-asks-no-verdict",
     defect: "a repeated call is refused because of its own commit",
@@ -27,9 +27,9 @@ export const TURN_MUTANTS: readonly DirectedMutant[] = [
   },
   {
     name: "dead-keeper-is-awaited",
-    defect: "requests wait for their turns at a node that is down",
+    defect: "requests wait for their tickets at a node that is down",
     killedBy: [CONTENTION, "the death of any node"],
-    edits: [{ file: TURNS, find: "if (this.isUsable(keeper))", replace: "if (true)" }],
+    edits: [{ file: TICKETS, find: "if (this.isUsable(keeper))", replace: "if (true)" }],
   },
   {
     name: "unknown-group-runs-again",

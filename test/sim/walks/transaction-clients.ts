@@ -12,7 +12,7 @@ import type {
   TransactOutcome,
 } from "../../../src/core/agreement/transactions/transaction-api.js";
 import { Transactions } from "../../../src/core/agreement/transactions/transactions.js";
-import { Turns } from "../../../src/core/agreement/tickets/tickets.js";
+import { Tickets } from "../../../src/core/agreement/tickets/tickets.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
@@ -138,7 +138,7 @@ export class TransactionClients {
 /** Each request has a queue of its own, because safety must not depend on turns. */
 function transactionsOf({ parts, storage }: WalkNode): Transactions {
   const versionHere = (row: Uint8Array) => versionIn(storage, row);
-  return new Transactions({ ...parts, turns: new Turns(parts), versionHere }, () => []);
+  return new Transactions({ ...parts, tickets: new Tickets(parts), versionHere }, () => []);
 }
 
 function addressOf(key: number): TransactionKey {

@@ -1,5 +1,5 @@
 /**
- * The turn of one request at its coordinator: for how long it waits, and for how long others wait for it.
+ * The ticket of one request at its coordinator: for how long it waits, and for how long others wait for it.
  */
 
 import { tokenOf } from "../../../util/hash.js";
@@ -8,11 +8,11 @@ import type { CoordinatorParts, Failed } from "../../coordinator/coordinator.js"
 import type { NodeId } from "../../ports.js";
 import { placementOfRow } from "../../replica/rows.js";
 import type { Condition } from "../../rpc/agreement-messages.js";
-import type { Caller, TurnKey } from "../../rpc/ticket-messages.js";
-import type { TurnReply, TurnRequest } from "./ticket-queue.js";
-import type { Turns } from "./tickets.js";
+import type { Caller, TicketKey } from "../../rpc/ticket-messages.js";
+import type { TicketReply, TicketRequest } from "./ticket-queue.js";
+import type { Tickets } from "./tickets.js";
 
-/** A turn lapses after this time, or that of so many usual attempts: its node may be dead, or a key without a majority. */
+/** A ticket lapses after this time, or that of so many usual attempts: its node may be dead, or a key without a majority. */
 const HOLD_MS_MIN = 750;
 const HOLD_ATTEMPTS = 8;
 /** The bounds of the time for which others wait for a loser's next run. */
@@ -23,10 +23,10 @@ const REFUSAL_WAIT_MS = 1000;
 /** A named call can go on waiting with a request that writes nothing, whose lateness leaves no outcome unknown. */
 const NAMED_REFUSAL_WAIT_MS = 100;
 
-type Status = Exclude<TurnReply["status"], "again">;
+type Status = Exclude<TicketReply["status"], "again">;
 
-interface TurnOrder {
-  readonly keys: readonly TurnKey[];
+interface TicketOrder {
+  readonly keys: readonly TicketKey[];
   /** The nodes that may keep the queue, in the order of preference. */
   readonly keepers: readonly NodeId[];
   readonly time: RequestTime;
@@ -34,7 +34,7 @@ interface TurnOrder {
   readonly onlyWaits?: boolean;
 }
 
-export function turnKeyOf(row: Uint8Array, isShared: boolean, condition?: Condition): TurnKey {
+export function ticketKeyOf(row: Uint8Array, isShared: boolean, condition?: Condition): TicketKey {
   return { name: tokenOf(row).toString(36), isShared, seenUs: condition && seenUsOf(condition) };
 }
 
@@ -53,24 +53,24 @@ export function keepersOf(
   return ring.writeOwnerSetsOf(Math.min(...keys.map(({ row }) => placementOfRow(row))), 0)[0] ?? [];
 }
 
-export class RequestTurn {
+export class RequestTicket {
   private readonly names: readonly string[];
-  private keys: readonly TurnKey[];
+  private keys: readonly TicketKey[];
   private held: { readonly keeper: NodeId; readonly number: number } | undefined;
   /** When the last wait has ended, by the request's time. */
   private beganMs = 0;
 
   constructor(
-    private readonly turns: Turns,
-    private readonly order: TurnOrder,
+    private readonly tickets: Tickets,
+    private readonly order: TicketOrder,
   ) {
     this.keys = order.keys;
     this.names = order.keys.map(({ name }) => name);
   }
 
-  /** Waits for the turn, but leaves enough time for the attempt: one that is cut short has an unknown outcome. */
+  /** Waits for the ticket, but leaves enough time for the attempt: one that is cut short has an unknown outcome. */
   take(done: (status: Status) => void): void {
-    const { usualMs } = this.turns;
+    const { usualMs } = this.tickets;
     const { remainingMs, elapsedMs } = this.order.time;
     const untilMs = elapsedMs + remainingMs - Math.max(remainingMs / 3, 2 * usualMs);
     const holdMs = Math.min(remainingMs, Math.max(HOLD_MS_MIN, HOLD_ATTEMPTS * usualMs));
@@ -84,7 +84,7 @@ export class RequestTurn {
 
   /** Moves to the queue of all nodes, after an attempt has met a rival and given up its locks. */
   onConflict(done: (status: Status) => void): void {
-    this.turns.noteContended(this.names);
+    this.tickets.noteContended(this.names);
     if (this.keeper === this.held?.keeper) return done("granted");
     this.end();
     this.ignoreVersions();
@@ -92,48 +92,48 @@ export class RequestTurn {
   }
 
   /** `madeUs` is the time of the version that the request has committed, and `unmet` are the keys that have stopped it. */
-  end(madeUs?: number, unmet: readonly TurnKey[] = []): void {
-    const { held, turns } = this;
+  end(madeUs?: number, unmet: readonly TicketKey[] = []): void {
+    const { held, tickets } = this;
     if (held === undefined) return;
     this.held = undefined;
-    if (madeUs !== undefined) turns.noteDuration(this.order.time.elapsedMs - this.beganMs);
-    turns.end(held.keeper, { kind: "end-turn", number: held.number, madeUs, unmet });
+    if (madeUs !== undefined) tickets.noteDuration(this.order.time.elapsedMs - this.beganMs);
+    tickets.end(held.keeper, { kind: "end-ticket", number: held.number, madeUs, unmet });
   }
 
   /** Holds a refusal back until it is worth the client's while to read again. Others have changed the keys `lost`. */
   awaitNextRun<Refusal extends Failed>(
     refusal: Refusal,
-    lost: readonly TurnKey[],
+    lost: readonly TicketKey[],
     done: (refusal: Refusal) => void,
   ): void {
     const { time, caller, onlyWaits } = this.order;
     const isNamedWrite = caller !== undefined && onlyWaits !== true;
     const names = lost.map(({ name }) => name);
-    this.turns.noteContended(names);
-    if (isNamedWrite) this.turns.announce(names);
+    this.tickets.noteContended(names);
+    if (isNamedWrite) this.tickets.announce(names);
     const deadlineMs = time.elapsedMs + time.remainingMs;
     const longestMs = Math.max(deadlineMs / 4, Math.min(REFUSAL_WAIT_MS, deadlineMs / 2));
     const untilMs = isNamedWrite ? Math.min(longestMs, time.elapsedMs + NAMED_REFUSAL_WAIT_MS) : longestMs;
     const answer = (status: Status) =>
       done({ ...refusal, failure: { ...refusal.failure, turn: status === "late" ? "later" : "now" } });
     if (time.elapsedMs >= untilMs) return answer("late");
-    const attemptMs = Math.max(this.turns.usualMs, time.elapsedMs - this.beganMs);
+    const attemptMs = Math.max(this.tickets.usualMs, time.elapsedMs - this.beganMs);
     const holdMs = Math.min(KEEP_MS_MAX, KEEP_MS_MIN + 2 * (attemptMs + (caller?.runMs ?? 0)));
     this.wait({ hasLost: true, holdMs }, untilMs, answer);
   }
 
   private get keeper(): NodeId {
-    return this.turns.keeperOf(this.names, this.order.keepers);
+    return this.tickets.keeperOf(this.names, this.order.keepers);
   }
 
-  private wait(terms: Pick<TurnRequest, "hasLost" | "holdMs">, untilMs: number, done: (status: Status) => void): void {
-    const { turns, keeper, keys } = this;
+  private wait(terms: Pick<TicketRequest, "hasLost" | "holdMs">, untilMs: number, done: (status: Status) => void): void {
+    const { tickets, keeper, keys } = this;
     const { time, caller } = this.order;
-    const number = turns.newNumber();
+    const number = tickets.newNumber();
     const waitMs = Math.max(0, untilMs - time.elapsedMs);
     const timeoutMs = Math.max(1, waitMs + (time.remainingMs - waitMs) / 4);
     this.held = { keeper, number };
-    turns.take(keeper, { kind: "take-turn", number, keys, caller, waitMs, ...terms }, timeoutMs, (reply) => {
+    tickets.take(keeper, { kind: "take-ticket", number, keys, caller, waitMs, ...terms }, timeoutMs, (reply) => {
       // Without an answer the request goes ahead, as if there were no queue.
       const status = reply?.status ?? "granted";
       const hasMoved = reply?.status === "granted" && this.keeper !== keeper && time.elapsedMs < untilMs;

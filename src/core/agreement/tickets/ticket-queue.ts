@@ -1,5 +1,5 @@
 /**
- * The queue in which requests for the same agreed keys wait for their turns. Safety does not depend on it, so a turn may
+ * The queue in which requests for the same agreed keys wait for their tickets. Safety does not depend on it, so a ticket may
  * be lost, doubled or ignored.
  *
  * An *attempt* waits until the attempts before it have ended. That alone would not help clients that read before they
@@ -12,10 +12,10 @@ import { Latches } from "../../../util/latches.js";
 import { TransientMap } from "../../../util/transient-map.js";
 import type { Cancel, Clock, NodeId } from "../../ports.js";
 import type { MessageOf } from "../../rpc/messages.js";
-import type { TurnKey } from "../../rpc/ticket-messages.js";
+import type { TicketKey } from "../../rpc/ticket-messages.js";
 
-export type TurnRequest = MessageOf<"take-turn">;
-export type TurnReply = MessageOf<"turn-reply">;
+export type TicketRequest = MessageOf<"take-ticket">;
+export type TicketReply = MessageOf<"ticket-reply">;
 
 /** The most requests in the queue, and the most keys whose last versions it remembers. */
 const ENTRIES_MAX = 10_000;
@@ -26,13 +26,13 @@ const LAPSES_MAX = 3;
 interface Entry {
   readonly id: string;
   readonly from: NodeId;
-  readonly request: TurnRequest;
-  readonly keys: readonly TurnKey[];
+  readonly request: TicketRequest;
+  readonly keys: readonly TicketKey[];
   /** It is undefined once the entry has its answer. */
-  reply: ((reply: TurnReply) => void) | undefined;
+  reply: ((reply: TicketReply) => void) | undefined;
   cancelTimer: Cancel;
   isContended: boolean;
-  /** How many turns of losers have lapsed before this one since the last commit. */
+  /** How many tickets of losers have lapsed before this one since the last commit. */
   lapses: number;
 }
 
@@ -42,7 +42,7 @@ interface QueueParts {
   readonly later: (step: () => void) => void;
 }
 
-export class TurnQueue {
+export class TicketQueue {
   private readonly entries = new TransientMap<string, Entry>();
   private readonly attempts = new Latches<Entry>();
   /** The first loser of its keys also waits among the attempts, so that its client reads what those have written. */
@@ -53,7 +53,7 @@ export class TurnQueue {
 
   constructor(private readonly parts: QueueParts) {}
 
-  take(from: NodeId, request: TurnRequest, reply: (reply: TurnReply) => void): void {
+  take(from: NodeId, request: TicketRequest, reply: (reply: TicketReply) => void): void {
     const { clock } = this.parts;
     const { number, caller, hasLost } = request;
     const id = `${from} ${number}`;
@@ -66,7 +66,7 @@ export class TurnQueue {
     this.entries.set(id, entry);
     if (this.entries.size > ENTRIES_MAX) this.dismiss([entry], hasLost ? "outdated" : "late");
     else if (hasLost) {
-      // The oldest call comes first, so one that had to be answered before its turn does not lose its place.
+      // The oldest call comes first, so one that had to be answered before it had its ticket does not lose its place.
       if (this.losers.add(entry, clock.nowMs() - (caller?.ageMs ?? 0))) this.enter(entry);
     } else if (this.isOutdated(entry)) this.dismiss([entry], "outdated");
     else this.enter(entry, former === undefined ? 0 : -1);
@@ -74,7 +74,7 @@ export class TurnQueue {
     if (former !== undefined) this.remove([former]);
   }
 
-  end(from: NodeId, { number, madeUs, unmet }: MessageOf<"end-turn">): void {
+  end(from: NodeId, { number, madeUs, unmet }: MessageOf<"end-ticket">): void {
     const entry = this.entries.get(`${from} ${number}`);
     if (entry === undefined) return;
     if (madeUs !== undefined) this.onCommitted(writtenBy(entry), madeUs);
@@ -83,8 +83,8 @@ export class TurnQueue {
   }
 
   /** A key without a value may have any version, so only the commits from now on tell that it has changed. */
-  private keysOf({ keys }: TurnRequest): TurnKey[] {
-    const dated = (key: TurnKey) => (key.seenUs === 0 ? { ...key, seenUs: this.versions.get(key.name) ?? 0 } : key);
+  private keysOf({ keys }: TicketRequest): TicketKey[] {
+    const dated = (key: TicketKey) => (key.seenUs === 0 ? { ...key, seenUs: this.versions.get(key.name) ?? 0 } : key);
     return [...new Map(keys.map((key) => [key.name, dated(key)])).values()];
   }
 
@@ -92,7 +92,7 @@ export class TurnQueue {
     return keys.some(({ name, seenUs }) => seenUs !== undefined && seenUs < (this.versions.get(name) ?? 0));
   }
 
-  private onCommitted(written: readonly TurnKey[], madeUs: number): void {
+  private onCommitted(written: readonly TicketKey[], madeUs: number): void {
     for (const { name } of written) {
       this.versions.set(name, madeUs);
       if (this.versions.size > VERSIONS_MAX) this.versions.deleteOldest();
@@ -104,9 +104,9 @@ export class TurnQueue {
     this.remove(this.losers.holdersOf(written).filter(({ reply }) => reply === undefined));
   }
 
-  /** A write that took no turn here has changed the key. Attempts with the same condition need not find out one by one. */
-  private onUnmet(key: TurnKey): void {
-    const isAlike = ({ name, seenUs }: TurnKey) => name === key.name && seenUs !== undefined && seenUs === key.seenUs;
+  /** A write that took no ticket here has changed the key. Attempts with the same condition need not find out one by one. */
+  private onUnmet(key: TicketKey): void {
+    const isAlike = ({ name, seenUs }: TicketKey) => name === key.name && seenUs !== undefined && seenUs === key.seenUs;
     const alike = this.attempts
       .waitingFor([key])
       .filter(({ request }) => !request.hasLost && request.keys.some(isAlike));
@@ -142,15 +142,15 @@ export class TurnQueue {
     }
   }
 
-  private dismiss(entries: readonly Entry[], status: TurnReply["status"]): void {
+  private dismiss(entries: readonly Entry[], status: TicketReply["status"]): void {
     for (const entry of entries) this.answer(entry, status);
     this.remove(entries);
   }
 
-  private answer(entry: Entry, status: TurnReply["status"]): void {
+  private answer(entry: Entry, status: TicketReply["status"]): void {
     const { reply, isContended } = entry;
     entry.reply = undefined;
-    if (reply !== undefined) this.parts.later(() => reply({ kind: "turn-reply", status, isContended }));
+    if (reply !== undefined) this.parts.later(() => reply({ kind: "ticket-reply", status, isContended }));
   }
 
   private remove(entries: readonly Entry[]): void {
@@ -166,6 +166,6 @@ export class TurnQueue {
   }
 }
 
-function writtenBy({ keys }: Entry): TurnKey[] {
+function writtenBy({ keys }: Entry): TicketKey[] {
   return keys.filter(({ isShared }) => !isShared);
 }

@@ -2,7 +2,7 @@
  * Chooses the queue (ticket-queue.ts) in which a request waits, and reaches it.
  *
  * That is this node's own queue, which costs no message, unless one of the keys has had a conflict lately. Then all nodes
- * ask the same one, the *keeper*. It only hands out turns: each request stays with its coordinator, so the death of a
+ * ask the same one, the *keeper*. It only hands out tickets: each request stays with its coordinator, so the death of a
  * keeper leaves no outcome unknown.
  */
 
@@ -11,7 +11,7 @@ import type { CoordinatorParts } from "../../coordinator/coordinator.js";
 import type { NodeId } from "../../ports.js";
 import type { MessageOf } from "../../rpc/messages.js";
 import type { Rpc } from "../../rpc/rpc.js";
-import { TurnQueue, type TurnReply, type TurnRequest } from "./ticket-queue.js";
+import { TicketQueue, type TicketReply, type TicketRequest } from "./ticket-queue.js";
 
 /** For how long a key counts as contended, and how many keys do at most. */
 const CONTENDED_MS = 3000;
@@ -23,18 +23,18 @@ const WATCH_MS = 100;
 /** The weight of the latest attempt in the usual time of attempts. */
 const LATEST_SHARE = 0.25;
 
-export interface TurnPeers {
+export interface TicketPeers {
   readonly rpc: Pick<Rpc, "call" | "tell">;
   readonly others: readonly NodeId[];
   /** Whether a peer is connected and has the ability `turns`. */
   readonly isAble: (node: NodeId) => boolean;
 }
 
-type TurnParts = Pick<CoordinatorParts, "self" | "clock" | "later" | "isAlive">;
+type TicketParts = Pick<CoordinatorParts, "self" | "clock" | "later" | "isAlive">;
 
-export class Turns {
-  private readonly queue: TurnQueue;
-  /** How long this node's recent commits have taken from the beginning of their turns. */
+export class Tickets {
+  private readonly queue: TicketQueue;
+  /** How long this node's recent commits have taken since their tickets were granted. */
   usualMs = 0;
   private readonly contendedUntil = new TransientMap<string, number>();
   /** The calls for whose next runs another node keeps the keys, as it has told this one. */
@@ -44,21 +44,21 @@ export class Turns {
 
   /** Without `peers`, all requests wait in this node's queue. */
   constructor(
-    private readonly parts: TurnParts,
-    private readonly peers?: TurnPeers,
+    private readonly parts: TicketParts,
+    private readonly peers?: TicketPeers,
   ) {
-    this.queue = new TurnQueue(parts);
-    // A keeper may still have turns of this node's former process.
+    this.queue = new TicketQueue(parts);
+    // A keeper may still have tickets of this node's former process.
     this.lastNumber = Math.max(0, Math.floor(parts.clock.wallMs())) * 100;
   }
 
   onRequest(
     from: NodeId,
-    request: MessageOf<"take-turn" | "end-turn" | "contended-keys">,
-    reply: (reply: TurnReply) => void,
+    request: MessageOf<"take-ticket" | "end-ticket" | "contended-keys">,
+    reply: (reply: TicketReply) => void,
   ): void {
-    if (request.kind === "take-turn") this.queue.take(from, request, reply);
-    else if (request.kind === "end-turn") this.queue.end(from, request);
+    if (request.kind === "take-ticket") this.queue.take(from, request, reply);
+    else if (request.kind === "end-ticket") this.queue.end(from, request);
     else this.noteContended(request.names);
   }
 
@@ -94,11 +94,11 @@ export class Turns {
   }
 
   /** `done` is called once. It gets undefined if the keeper has refused, or was silent for `timeoutMs`. */
-  take(keeper: NodeId, request: TurnRequest, timeoutMs: number, done: (reply?: TurnReply) => void): void {
+  take(keeper: NodeId, request: TicketRequest, timeoutMs: number, done: (reply?: TicketReply) => void): void {
     const { self, clock } = this.parts;
     const contended = request.keys.flatMap(({ name }) => (this.isContended(name) ? name : []));
-    const onReply = (reply?: TurnReply) => {
-      // Requests that take turns have no conflicts, so their keys stay contended for as long as they have to wait.
+    const onReply = (reply?: TicketReply) => {
+      // Requests that take tickets have no conflicts, so their keys stay contended for as long as they have to wait.
       if (reply?.isContended) this.noteContended(contended);
       done(reply);
     };
@@ -106,13 +106,13 @@ export class Turns {
     const call = request.caller?.name ?? "";
     const isExpected = this.expected.get(call) === keeper && !request.hasLost;
     this.expected.delete(call);
-    // Such a call has its turn already, and all others would wait for this round trip.
+    // Such a call has its ticket already, and all others would wait for this round trip.
     if (isExpected) {
       this.peers?.rpc.tell(keeper, request);
-      return onReply({ kind: "turn-reply", status: "granted", isContended: true });
+      return onReply({ kind: "ticket-reply", status: "granted", isContended: true });
     }
     let isOver = false;
-    const end = (reply?: TurnReply) => {
+    const end = (reply?: TicketReply) => {
       if (isOver) return;
       isOver = true;
       cancelWatch();
@@ -124,13 +124,13 @@ export class Turns {
     };
     const watch = () => {
       if (this.isUsable(keeper)) cancelWatch = clock.after(WATCH_MS, watch);
-      else end({ kind: "turn-reply", status: "again", isContended: true });
+      else end({ kind: "ticket-reply", status: "again", isContended: true });
     };
     let cancelWatch = clock.after(WATCH_MS, watch);
-    this.peers?.rpc.call(keeper, request, timeoutMs, (reply) => end(reply?.kind === "turn-reply" ? reply : undefined));
+    this.peers?.rpc.call(keeper, request, timeoutMs, (reply) => end(reply?.kind === "ticket-reply" ? reply : undefined));
   }
 
-  end(keeper: NodeId, request: MessageOf<"end-turn">): void {
+  end(keeper: NodeId, request: MessageOf<"end-ticket">): void {
     if (keeper === this.parts.self) this.queue.end(keeper, request);
     else if (this.peers?.isAble(keeper)) this.peers.rpc.tell(keeper, request);
   }

@@ -1,41 +1,41 @@
 /**
- * Lets the conditional writes of single keys take turns, if their clients have named their calls, as `update` does.
+ * Lets the conditional writes of single keys take tickets, if their clients have named their calls, as `update` does.
  */
 
 import { RequestTime } from "../../../util/request-time.js";
 import { type CoordinatorParts, locate, type WriteOutcome, type WriteRequest } from "../../coordinator/coordinator.js";
 import { write } from "../../coordinator/write.js";
 import { highestTimeUs } from "../../crdt/causal-context.js";
-import { RequestTurn, turnKeyOf } from "./request-ticket.js";
-import type { Turns } from "./tickets.js";
+import { RequestTicket, ticketKeyOf } from "./request-ticket.js";
+import type { Tickets } from "./tickets.js";
 
 /** Clients repeat a write at another node after this share of its deadline, so all waiting has to end before. */
 const WAITING_SHARE = 0.25;
 
-export function writeInTurn(
+export function writeWithTicket(
   parts: CoordinatorParts,
-  turns: Turns,
+  tickets: Tickets,
   request: WriteRequest,
   done: (outcome: WriteOutcome) => void,
 ): void {
   const { row, owners } = locate(parts, request);
   const time = new RequestTime(parts.clock, request.deadlineMs);
   const waiting = new RequestTime(parts.clock, WAITING_SHARE * request.deadlineMs);
-  const keys = [turnKeyOf(row, false, request.condition)];
+  const keys = [ticketKeyOf(row, false, request.condition)];
   // Clients send a write to the proposer of its key, so a queue at that node costs no message.
-  const turn = new RequestTurn(turns, {
+  const ticket = new RequestTicket(tickets, {
     keys,
     keepers: owners.map(({ node }) => node),
     time: waiting,
     caller: request.caller,
   });
-  // A single write locks nothing, so it goes ahead even without a turn.
-  turn.take(() =>
+  // A single write locks nothing, so it goes ahead even without a ticket.
+  ticket.take(() =>
     write(parts, { ...request, deadlineMs: time.remainingMs }, (outcome) => {
       const isUnmet = !outcome.ok && outcome.failure.kind === "unmet";
-      turn.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, isUnmet ? keys : []);
+      ticket.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, isUnmet ? keys : []);
       if (!isUnmet) done(outcome);
-      else turn.awaitNextRun(outcome, keys, done);
+      else ticket.awaitNextRun(outcome, keys, done);
     }),
   );
 }

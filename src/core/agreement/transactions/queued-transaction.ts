@@ -1,6 +1,6 @@
 /**
- * What happens around the attempts of a transaction (transaction.ts): it waits for its turn, is refused without a lock if
- * it comes too late, and its refusal waits for the turn of the client's next run.
+ * What happens around the attempts of a transaction (transaction.ts): it waits for its ticket, is refused without a lock if
+ * it comes too late, and its refusal waits for the ticket of the client's next run.
  */
 
 import { each } from "../../../util/each.js";
@@ -9,8 +9,8 @@ import { withFields } from "../../../util/with-fields.js";
 import { type Failed, locateRow } from "../../coordinator/coordinator.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
 import { highestTimeUs } from "../../crdt/causal-context.js";
-import type { Caller, TurnKey } from "../../rpc/ticket-messages.js";
-import { keepersOf, RequestTurn, seenUsOf, turnKeyOf } from "../tickets/request-ticket.js";
+import type { Caller, TicketKey } from "../../rpc/ticket-messages.js";
+import { keepersOf, RequestTicket, seenUsOf, ticketKeyOf } from "../tickets/request-ticket.js";
 import { checkTogether } from "./read-together.js";
 import { type Call, type Item, refusalWith, Transaction } from "./transaction.js";
 import type { FailedItem, TransactOutcome, TransactRequest } from "./transaction-api.js";
@@ -23,7 +23,7 @@ const REFUSING_SHARE = 0.75;
 export class QueuedTransaction {
   private readonly items: readonly Item[];
   private readonly lockedChecks: readonly Item[];
-  private readonly turn: RequestTurn;
+  private readonly ticket: RequestTicket;
   /** The items of which this node had a later version than their conditions name, when the request came. */
   private outdated: readonly Item[] = [];
 
@@ -40,7 +40,7 @@ export class QueuedTransaction {
     const keys = this.items.map((item) =>
       this.lockedChecks.includes(item) ? { ...keyOf(item), isShared: false } : keyOf(item),
     );
-    this.turn = new RequestTurn(parts.turns, { keys, keepers, time, caller });
+    this.ticket = new RequestTicket(parts.tickets, { keys, keepers, time, caller });
   }
 
   begin(): void {
@@ -50,11 +50,11 @@ export class QueuedTransaction {
     };
     this.outdated = this.items.filter(isOutdated);
     if (this.outdated.length > 0) this.refuseWithoutLocks();
-    else this.awaitTurn();
+    else this.awaitTicket();
   }
 
-  private awaitTurn(): void {
-    this.turn.take((status) => {
+  private awaitTicket(): void {
+    this.ticket.take((status) => {
       if (status === "granted") this.run();
       else if (status === "outdated") this.refuseWithoutLocks();
       else this.done(CONTENDED);
@@ -62,16 +62,16 @@ export class QueuedTransaction {
   }
 
   private run(): void {
-    const { parts, call, turn, lockedChecks } = this;
+    const { parts, call, ticket, lockedChecks } = this;
     const beforeRetry = (retry: () => void) =>
-      turn.onConflict((status) => (status === "granted" ? retry() : this.done(CONTENDED)));
+      ticket.onConflict((status) => (status === "granted" ? retry() : this.done(CONTENDED)));
     const transaction: Transaction = new Transaction(
       parts,
       withFields(call, { lockedChecks, beforeRetry }),
       (outcome) => {
         const failed = outcome.ok ? undefined : outcome.failed;
         const unmet = this.items.filter((item) => isAmong(failed ?? [], item)).map(keyOf);
-        turn.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, unmet);
+        ticket.end(outcome.ok ? highestTimeUs(outcome.context) : undefined, unmet);
         if (failed === undefined) return this.done(outcome);
         // The client wants to know all conditions that fail, so the untested ones are read.
         const untested = transaction.untested.filter((item) => !isAmong(failed, item));
@@ -85,13 +85,13 @@ export class QueuedTransaction {
   private refuseWithoutLocks(): void {
     const { id, isFirst, first, beganMs, caller } = this.call;
     const time = this.refusingTime();
-    this.turn.ignoreVersions();
+    this.ticket.ignoreVersions();
     // A read does not show whether a write is fenced, which its client must hear first.
-    if (this.items.some(({ wanted }) => wanted.fence !== undefined)) return this.awaitTurn();
+    if (this.items.some(({ wanted }) => wanted.fence !== undefined)) return this.awaitTicket();
     // A named call reads all its keys again, so one unmet condition tells it enough.
     const tested = caller !== undefined && this.outdated.length > 0 ? this.outdated.slice(0, 1) : this.items;
     this.findUnmet(tested, time, (failed) => {
-      if (failed.length === 0) return time.isMostlyOver ? this.done(CONTENDED) : this.awaitTurn();
+      if (failed.length === 0) return time.isMostlyOver ? this.done(CONTENDED) : this.awaitTicket();
       if (id === undefined) return this.refuse(failed);
       // The call itself may have made the later versions. And no other attempt of it may commit after this refusal.
       const step = { kind: "verdict", beganMs, refuses: isFirst !== true } as const;
@@ -126,11 +126,11 @@ export class QueuedTransaction {
       (item) => (isAmong(failed, item) || this.outdated.includes(item)) && mayRunAgain(item),
     );
     if (lost.length === 0 || failed.some(({ kind }) => kind === "fenced")) this.done(refusal);
-    else this.turn.awaitNextRun(refusal, lost.map(keyOf), this.done);
+    else this.ticket.awaitNextRun(refusal, lost.map(keyOf), this.done);
   }
 }
 
-/** Makes no attempt, and only goes on with the wait of a call that was refused before its turn had come. */
+/** Makes no attempt, and only goes on with the wait of a call that was refused before its ticket had come. */
 export function resumeWaiting(
   parts: TransactionParts,
   { first, others, time }: Pick<Call, "first" | "others" | "time">,
@@ -140,12 +140,12 @@ export function resumeWaiting(
   const items = [first, ...others];
   const keepers =
     onlyWaits === "put" ? locateRow(parts, first.row).owners.map(({ node }) => node) : keepersOf(parts, items);
-  const turn = new RequestTurn(parts.turns, { keys: items.map(keyOf), keepers, time, caller, onlyWaits: true });
-  turn.awaitNextRun(failedWith("unmet", "this request has only waited for its turn"), [keyOf(first)], done);
+  const ticket = new RequestTicket(parts.tickets, { keys: items.map(keyOf), keepers, time, caller, onlyWaits: true });
+  ticket.awaitNextRun(failedWith("unmet", "this request has only waited for its turn"), [keyOf(first)], done);
 }
 
-function keyOf({ row, list, wanted }: Item): TurnKey {
-  return turnKeyOf(row, list === "checks", wanted.condition);
+function keyOf({ row, list, wanted }: Item): TicketKey {
+  return ticketKeyOf(row, list === "checks", wanted.condition);
 }
 
 function isAmong(failed: readonly FailedItem[], item: Item): boolean {

@@ -4,8 +4,8 @@
  * All keys are read in rounds. Each read is linearizable and versions only rise, so if two rounds find the same versions,
  * the keys had them all between the two. This node's own rows stand in for the first round.
  *
- * If the keys keep changing, the read takes a turn among the transactions, and if that does not help, it locks them.
- * Turns and locks only keep writers away, and the result does not rely on them.
+ * If the keys keep changing, the read takes a ticket among the transactions, and if that does not help, it locks them.
+ * Tickets and locks only keep writers away, and the result does not rely on them.
  */
 
 import { each } from "../../../util/each.js";
@@ -20,7 +20,7 @@ import type { View } from "../../crdt/lattice.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import type { Step } from "../../rpc/agreement-messages.js";
 import { holds } from "../agreed-rules.js";
-import { keepersOf, RequestTurn, turnKeyOf } from "../tickets/request-ticket.js";
+import { keepersOf, RequestTicket, ticketKeyOf } from "../tickets/request-ticket.js";
 import { failedItem, type Item, refusalWith } from "./transaction.js";
 import type { ReadTogetherOutcome, TransactOutcome } from "./transaction-api.js";
 import {
@@ -39,7 +39,7 @@ import {
 export type LocatedKey = Pick<Item, "address" | "row">;
 type Done = (outcome: ReadTogetherOutcome) => void;
 
-/** After so many rounds the read takes a turn, or locks its keys anew. */
+/** After so many rounds the read takes a ticket, or locks its keys anew. */
 const ROUNDS_MAX = 3;
 
 export class ReadTogether {
@@ -59,18 +59,18 @@ export class ReadTogether {
     const { parts, keys } = this;
     // A version that was made before this read, and is still found by it, was current when the read began.
     const here = keys.length > 1 ? keys.map(({ row }) => parts.versionHere(row)) : undefined;
-    this.readRounds(ROUNDS_MAX, here, (outcome) => (outcome === undefined ? this.readInTurn(done) : done(outcome)));
+    this.readRounds(ROUNDS_MAX, here, (outcome) => (outcome === undefined ? this.readWithTicket(done) : done(outcome)));
   }
 
-  private readInTurn(done: Done): void {
+  private readWithTicket(done: Done): void {
     const { parts, time } = this;
-    const keys = this.keys.map(({ row }) => turnKeyOf(row, true));
-    const turn = new RequestTurn(parts.turns, { keys, keepers: keepersOf(parts, this.keys), time });
+    const keys = this.keys.map(({ row }) => ticketKeyOf(row, true));
+    const ticket = new RequestTicket(parts.tickets, { keys, keepers: keepersOf(parts, this.keys), time });
     const end: Done = (outcome) => {
-      turn.end();
+      ticket.end();
       done(outcome);
     };
-    turn.take((status) => {
+    ticket.take((status) => {
       if (status !== "granted") return done(CONTENDED);
       this.readRounds(ROUNDS_MAX - 1, undefined, (outcome) =>
         outcome === undefined ? this.readLocked(end) : end(outcome),

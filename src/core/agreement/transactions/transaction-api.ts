@@ -40,7 +40,7 @@ export interface TransactRequest extends Checked {
   readonly isFirst?: boolean | undefined;
   /** The client's call, if it reads and tries again after a refusal. */
   readonly caller?: Caller | undefined;
-  /** If set, the request changes nothing. It is refused when it is the turn of its `caller` for this kind of write. */
+  /** If set, the request changes nothing. It is refused when its `caller` gets the ticket for this kind of write. */
   readonly onlyWaits?: "transaction" | "put" | undefined;
   /** The memory for the reads of a transaction that has no writes. */
   readonly allowance?: Allowance | undefined;

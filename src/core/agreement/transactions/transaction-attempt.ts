@@ -18,7 +18,7 @@ import {
 import type { Slot } from "../../crdt/slot.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
-import type { Turns } from "../tickets/tickets.js";
+import type { Tickets } from "../tickets/tickets.js";
 import { slotOf } from "./transaction-change.js";
 import { cleanupTime, resolve, SlotWaiter } from "./transaction-finish.js";
 import { HELD, lookAt, type StepOrder, sendStep } from "./transaction-step.js";
@@ -32,7 +32,7 @@ export interface Attempt {
 export interface TransactionParts extends CoordinatorParts {
   /** The attempts of this node that may still send steps. */
   readonly attempts: Set<Attempt>;
-  readonly turns: Turns;
+  readonly tickets: Tickets;
   /** A version that a key has had: see own-rows.ts. */
   readonly versionHere: (row: Uint8Array) => Stamp;
 }

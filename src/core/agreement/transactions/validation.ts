@@ -32,7 +32,7 @@ const STARVING_MS_MIN = 100;
  */
 export function starvingChecks(parts: TransactionParts, items: readonly Item[], caller: Caller | undefined): Item[] {
   if (caller === undefined) return [];
-  if (caller.ageMs < Math.max(STARVING_MS_MIN, STARVING_RUNS * (caller.runMs + parts.turns.usualMs))) return [];
+  if (caller.ageMs < Math.max(STARVING_MS_MIN, STARVING_RUNS * (caller.runMs + parts.tickets.usualMs))) return [];
   const recentUs = (parts.hybridClock.nowMs() - caller.ageMs / 2) * 1000;
   return items.filter(({ list, wanted }) => list === "checks" && (seenUsOf(wanted.condition) ?? 0) > recentUs);
 }

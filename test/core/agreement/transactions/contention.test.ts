@@ -83,7 +83,7 @@ test("a write waits for a lock at the proposer, and does not ask again and again
 
 test("a client that is alone causes no message about turns", () => {
   const load = new Contention(10);
-  const turns = countSent(load.cluster, "take-turn");
+  const turns = countSent(load.cluster, "take-ticket");
   const tally = load.add(1, { style: "transaction", ...PAIR });
   load.cluster.run(1000);
   assert.ok(tally.commits > 3);
@@ -127,7 +127,7 @@ test("nodes of an earlier release get no message about turns", () => {
   const load = new Contention(10);
   const { cluster } = load;
   for (const id of cluster.ids) cluster.network.lacking.set(id, ["turns"]);
-  const sent = ["take-turn", "end-turn", "contended-keys"].map((kind) => countSent(cluster, kind));
+  const sent = ["take-ticket", "end-ticket", "contended-keys"].map((kind) => countSent(cluster, kind));
   const tally = load.add(4, { style: "transaction", ...PAIR });
   cluster.run(1500);
   assert.ok(tally.commits > 1 && tally.refusals > 1);
