@@ -7,7 +7,7 @@
  */
 
 import { scrubsSoon, withScrubber } from "./script/draw-rot.js";
-import type { Script, Shape, Step } from "./script/script.js";
+import type { Script, ScriptStep, Shape } from "./script/script.js";
 
 export interface Shrunk {
   readonly script: Script;
@@ -33,7 +33,7 @@ function withFewerSteps(script: Script, fails: (script: Script) => boolean): Scr
   let { steps } = script;
   for (let size = Math.ceil(steps.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
     for (let first = 0; first < steps.length; ) {
-      const rest: readonly Step[] = [...steps.slice(0, first), ...steps.slice(first + size)];
+      const rest: readonly ScriptStep[] = [...steps.slice(0, first), ...steps.slice(first + size)];
       if (fails({ ...script, steps: rest })) steps = rest;
       else first += size;
     }

@@ -41,7 +41,14 @@ import { probesOf } from "./probes.js";
 import { SimRandom } from "./random.js";
 import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
-import { type Fault, faultText, type IndexedBucket, type Script, type Step, UPDATED_TYPES } from "./script/script.js";
+import {
+  type Fault,
+  faultText,
+  type IndexedBucket,
+  type Script,
+  type ScriptStep,
+  UPDATED_TYPES,
+} from "./script/script.js";
 import { collectsWithinSeconds, forgetMsMax } from "./script/short-limits.js";
 import { datacentersOf, SimCluster, type SimClusterOptions } from "./sim-cluster.js";
 import { Trace } from "./trace.js";
@@ -298,7 +305,7 @@ class Simulation {
     return overBound(this.cluster);
   }
 
-  private apply(step: Step): void {
+  private apply(step: ScriptStep): void {
     const { deed } = step;
     this.faults.losses.look();
     if ("operation" in deed) this.workload.run(deed.operation);

@@ -21,7 +21,7 @@ import type { Checker, OperationStart } from "./checkers/registers.js";
 import { type PageAsked, type RowChecker, requestOf } from "./checkers/row-checker.js";
 import { ClientClocks } from "./client-clocks.js";
 import type { LossHistory } from "./loss-history.js";
-import type { Change, Clearing, Operation, RangeReading, UpdatedType } from "./script/script.js";
+import type { Clearing, Operation, RangeReading, UpdatedType, UpdateRequest } from "./script/script.js";
 import type { SimCluster } from "./sim-cluster.js";
 import { type Outcome, okText } from "./trace.js";
 
@@ -74,7 +74,7 @@ const LATE_AFTER_MS = 300;
 const DRIFT_MAX = 0.001;
 const SLACK_MS = 1;
 
-type AnyRequest = Operation | RangeReading | Clearing | Change;
+type AnyRequest = Operation | RangeReading | Clearing | UpdateRequest;
 
 export class Workload {
   readonly tally: Tally = { acknowledged: 0, unknown: 0, refused: 0 };
@@ -237,7 +237,7 @@ export class Workload {
     });
   }
 
-  private attemptUpdate(change: Change, name: string, node: NodeId, tryNumber: number): void {
+  private attemptUpdate(change: UpdateRequest, name: string, node: NodeId, tryNumber: number): void {
     const { key, client } = change;
     const operationId = name.replace(/ time .*/, "");
     const asked: ClientOperation = {
@@ -251,7 +251,7 @@ export class Workload {
     else this.change(change, asked, node, tryNumber);
   }
 
-  private readModelled(change: Change, asked: ClientOperation, node: NodeId, tryNumber: number): void {
+  private readModelled(change: UpdateRequest, asked: ClientOperation, node: NodeId, tryNumber: number): void {
     const { cluster, models, hedge } = this.host;
     const { type, key, level, deadlineMs, readRepair } = change;
     const onView = models[type].read(asked, readRepair);
@@ -262,7 +262,7 @@ export class Workload {
     });
   }
 
-  private change(change: Change, asked: ClientOperation, node: NodeId, tryNumber: number): void {
+  private change(change: UpdateRequest, asked: ClientOperation, node: NodeId, tryNumber: number): void {
     const { cluster, checker, models, noted } = this.host;
     const { type, key, level, deadlineMs } = change;
     const attempt = models[type].change(asked, change);
@@ -286,7 +286,7 @@ export class Workload {
    * How many owners answer at the change's level, per datacenter; and the same for the read that may come before the
    * change.
    */
-  private partsOf({ key, level }: Change, node: NodeId): Pick<ClientOperation, "parts" | "firstParts"> {
+  private partsOf({ key, level }: UpdateRequest, node: NodeId): Pick<ClientOperation, "parts" | "firstParts"> {
     const { cluster, owners } = this.host;
     const datacenter = cluster.member(node).ring.datacenterOf(node);
     const first = level === "LOCAL_ONE" || level === "LOCAL_QUORUM" ? "LOCAL_QUORUM" : "QUORUM";
@@ -393,7 +393,7 @@ class KeptIds {
   }
 
   /** Whether a retry at `atMs` will end before the id may be forgotten. */
-  mayAsk({ deadlineMs }: Change, name: string, atMs: number): boolean {
+  mayAsk({ deadlineMs }: UpdateRequest, name: string, atMs: number): boolean {
     const { idKeptMs, clockSkewMsMax } = this.limits;
     return atMs - (this.firstMs.get(name) ?? atMs) + deadlineMs + clockSkewMsMax < idKeptMs;
   }

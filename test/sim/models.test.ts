@@ -12,13 +12,13 @@ import type { Attempt, ClientOperation } from "../../src/sim/checkers/model.js";
 import { Owners } from "../../src/sim/checkers/owners.js";
 import { Checker } from "../../src/sim/checkers/registers.js";
 import { RowChecker } from "../../src/sim/checkers/row-checker.js";
-import type { Change, FieldEdit, UpdatedType } from "../../src/sim/script/script.js";
+import type { FieldEdit, UpdatedType, UpdateRequest } from "../../src/sim/script/script.js";
 import { utf8 } from "../../src/util/bytes.js";
 
 /** Any context; the models do not look at what it covers. */
 const SEEN = contextUpTo({ timeUs: 1, actor: 1n });
 
-type IntendedChange = Partial<Change> & Pick<Change, "kind"> & { readonly operationId?: string };
+type IntendedChange = Partial<UpdateRequest> & Pick<UpdateRequest, "kind"> & { readonly operationId?: string };
 
 interface Reading {
   readonly level?: Level;

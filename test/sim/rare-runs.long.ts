@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { ROWS_BEFORE_FEED } from "../../src/core/feed/journals.js";
 import { cellOf } from "../../src/sim/cells.js";
 import { CURSOR_EXPIRED } from "../../src/sim/feed-reader.js";
-import type { Fault, LayoutOrder, Operation, Shape, Step } from "../../src/sim/script/script.js";
+import type { Fault, LayoutOrder, Operation, ScriptStep, Shape } from "../../src/sim/script/script.js";
 import { simulate } from "../../src/sim/simulation.js";
 
 const HOUR_MS = 3_600_000;
@@ -27,19 +27,19 @@ const WITH_LOG = { nodes: 5, spares: 0, hasLog: true };
 const COLLECTS_SOON = { limits: { carrierAgeMaxMs: 600, clockSkewMsMax: 200, reapIntervalMs: 20 } };
 const WITH_FEEDS = { feeds: { awayMsMax: 0, pageSize: 10 } };
 
-function request(atMs: number, kind: Operation["kind"], more: Partial<Operation> = {}): Step {
+function request(atMs: number, kind: Operation["kind"], more: Partial<Operation> = {}): ScriptStep {
   const usual = { client: 0, node: 0, retries: 0, key: 0, deadlineMs: 2000, isAware: false, readRepair: true };
   return { atMs, deed: { operation: { ...usual, kind, level: "QUORUM", ttlMs: undefined, ...more } } };
 }
 
-const strike = (atMs: number, drawnFor: string, ...faults: Fault[]): Step[] =>
+const strike = (atMs: number, drawnFor: string, ...faults: Fault[]): ScriptStep[] =>
   faults.map((fault) => ({ atMs, deed: { fault, drawnFor } }));
-const order = (atMs: number, layout: LayoutOrder): Step => ({ atMs, deed: { layout } });
-const plan = (atMs: number, members: number[], isForDead = false): Step =>
+const order = (atMs: number, layout: LayoutOrder): ScriptStep => ({ atMs, deed: { layout } });
+const plan = (atMs: number, members: number[], isForDead = false): ScriptStep =>
   order(atMs, { kind: "plan", members, replication: 3, isForDead });
 
 /** Runs the steps, which must pass all checks. */
-function passing(shape: Partial<Shape>, ...deeds: (Step | Step[])[]) {
+function passing(shape: Partial<Shape>, ...deeds: (ScriptStep | ScriptStep[])[]) {
   const steps = deeds.flat();
   const swarm = [...new Set(steps.flatMap(({ deed }) => ("fault" in deed ? deed.drawnFor : [])))];
   const lines: string[] = [];

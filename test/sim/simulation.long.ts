@@ -7,7 +7,7 @@ import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
 import { FIRST_KEY } from "../../src/sim/script/draw-changes.js";
 import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
-import type { Script, Step } from "../../src/sim/script/script.js";
+import type { Script, ScriptStep } from "../../src/sim/script/script.js";
 import { type RunResult, simulate } from "../../src/sim/simulation.js";
 import { murmur } from "../cli/harness.js";
 
@@ -29,7 +29,7 @@ const SEARCHED_SEEDS = 2000;
 const STEPS_MAX = 1500;
 const NODES_MAX = 7;
 
-function addsToFirstCounter({ deed }: Step): boolean {
+function addsToFirstCounter({ deed }: ScriptStep): boolean {
   return (
     "change" in deed && deed.change.kind === "add" && !deed.change.isNamed && deed.change.key === FIRST_KEY.counter
   );

@@ -8,7 +8,7 @@ import { PROBES } from "../../src/sim/probes.js";
 import { drawScript } from "../../src/sim/script/draw.js";
 import { FAULT_KINDS } from "../../src/sim/script/draw-faults.js";
 import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
-import type { Script, Step } from "../../src/sim/script/script.js";
+import type { Script, ScriptStep } from "../../src/sim/script/script.js";
 import { shrink } from "../../src/sim/shrink.js";
 import { replayTwice, simulate } from "../../src/sim/simulation.js";
 import { SEED } from "../seed.js";
@@ -55,7 +55,7 @@ test("no two probes have the same name", () => assert.equal(new Set(PROBES).size
 
 test("shrinking keeps only the steps that the failure needs", () => {
   const script = drawScript(3);
-  const isNeeded = (step: Step) => "operation" in step.deed && step.deed.operation.kind === "delete";
+  const isNeeded = (step: ScriptStep) => "operation" in step.deed && step.deed.operation.kind === "delete";
   const needed = script.steps.filter(isNeeded).slice(0, 2);
   const fails = ({ steps }: Script) => needed.every((step) => steps.includes(step));
   const { script: smallest, runs } = shrink(script, fails, 2000);

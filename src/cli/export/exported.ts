@@ -23,7 +23,7 @@ export interface Write {
   readonly key: string;
   readonly key64?: string | undefined;
   readonly sort?: string | undefined;
-  readonly content: Put | Change;
+  readonly content: Put | OpBody;
 }
 
 export interface Put {
@@ -33,12 +33,12 @@ export interface Put {
 }
 
 /** The body of a POST to the key, as JSON. */
-export interface Change {
+export interface OpBody {
   readonly op: string;
 }
 
 /** A value as it is exported. `type` is that of the bucket or its cells, and `op` is the edit that makes an equal map. */
-export function exportedContent(type: string, put: Put, op: string | undefined): Put | Change {
+export function exportedContent(type: string, put: Put, op: string | undefined): Put | OpBody {
   // A counter or set is exported as a change of an empty one: `{"value":5}` becomes `{"add":5}`.
   if (type === "counter" || type === "set") return { op: put.value.toString().replace('{"value":', '{"add":') };
   return op === undefined ? put : { op };

@@ -7,7 +7,7 @@
  * Only the file decides which records are in a batch. So a resumed import sends the same sums under the same
  * idempotency keys, and counts nothing twice.
  */
-import type { Change, Put, Write } from "../export/exported.js";
+import type { OpBody, Put, Write } from "../export/exported.js";
 import type { ImportRecord } from "./records.js";
 
 export interface Rejected {
@@ -111,7 +111,7 @@ function needsIdempotencyKey(type: string, { content }: Write): boolean {
 }
 
 /** Two writes of one key as one write; undefined if they must be sent one after the other. */
-function together(type: string, first: Put | Change, second: Put | Change): Put | Change | undefined {
+function together(type: string, first: Put | OpBody, second: Put | OpBody): Put | OpBody | undefined {
   if (type === "register") return second;
   if ((type !== "counter" && type !== "set") || !("op" in first) || !("op" in second)) return undefined;
   if (type === "counter") {
@@ -129,7 +129,7 @@ function together(type: string, first: Put | Change, second: Put | Change): Put 
  * The amount of a plain increment. For any other change it is NaN, and the node then judges the change as it is in the
  * file.
  */
-function amountIn({ op }: Change): number {
+function amountIn({ op }: OpBody): number {
   const amount = Number(/^\{"add":(-?\d+)\}$/.exec(op)?.[1]);
   return Number.isSafeInteger(amount) ? amount : Number.NaN;
 }

@@ -5,7 +5,7 @@
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { ANSWER_TIMEOUT_MS, askJson, Cluster } from "../connection/cluster.js";
 import { CommandFailure, EXIT } from "../exit.js";
-import type { Change, Put } from "../export/exported.js";
+import type { OpBody, Put } from "../export/exported.js";
 import type { ImportRecord } from "./records.js";
 
 type Records = AsyncIterable<ImportRecord>;
@@ -14,11 +14,11 @@ type Records = AsyncIterable<ImportRecord>;
  * Whether this is a value of an export. Only those have the field `expiresAt`, be it undefined: other files, and the
  * lines of `murmur get --json`, say nothing about expiry.
  */
-function isExportedValue(content: Put | Change): content is Put {
+function isExportedValue(content: Put | OpBody): content is Put {
   return "expiresAt" in content;
 }
 
-export function neverExpires(content: Put | Change): boolean {
+export function neverExpires(content: Put | OpBody): boolean {
   return isExportedValue(content) && content.expiresAt === undefined;
 }
 

@@ -12,8 +12,8 @@ import { keyTrouble } from "../arguments.js";
 import { usage } from "../exit.js";
 import {
   bytesOfText,
-  type Change,
   InvalidRecord,
+  type OpBody,
   type Put,
   type Write,
   writeOfRow,
@@ -320,7 +320,7 @@ function childOf(value: unknown, name: string): unknown {
   return Object.prototype.propertyIsEnumerable.call(value, name) ? (value as Record<string, unknown>)[name] : undefined;
 }
 
-function contentOf(parsed: ParsedRecord, options: RecordOptions): Put | Change {
+function contentOf(parsed: ParsedRecord, options: RecordOptions): Put | OpBody {
   const { type } = options;
   if (type === "map") return { op: mapEdit(parsed, options) };
   if (type === "counter") return { op: JSON.stringify({ add: amountOf(valueFieldOf(parsed, options)) }) };

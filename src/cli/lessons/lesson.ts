@@ -14,10 +14,10 @@ export interface Lesson extends LessonNamed {
 export interface Script {
   /** The owners of the lesson's key. */
   readonly owners?: readonly string[];
-  readonly steps: readonly Step[];
+  readonly steps: readonly LessonStep[];
 }
 
-export interface Step extends Omit<StepShown, "seen"> {
+export interface LessonStep extends Omit<StepShown, "seen"> {
   /** The index of the option that comes true. */
   readonly answer: number;
   /** Makes the requests. Rejects unless they show what the words say. */
@@ -58,7 +58,7 @@ export class LessonRun {
   }
 
   /** The step to run next; undefined after the last step. */
-  get next(): Step | undefined {
+  get next(): LessonStep | undefined {
     return this.script.steps[this.done];
   }
 

@@ -5,7 +5,7 @@
  */
 
 import { jitter } from "../../util/seeded-random.js";
-import { busy, done, idle, type Job, type Step } from "../jobs/job.js";
+import { busy, done, idle, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read } from "../ports.js";
 import type { SyncParts } from "../repair/blocks.js";
@@ -61,7 +61,7 @@ export class AgreementUpkeep implements Job {
   }
 
   /** Prunes and settles one slice of records. */
-  step(step: Step): void {
+  step(step: JobStep): void {
     if (!this.isNeeded()) return step.end(idle(this.about(INTERVAL_MS)));
     const { storage, limits, acceptor, entryAges, hybridClock, isConfirmed, settle } = this.parts;
     const from = this.position;

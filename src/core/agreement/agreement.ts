@@ -24,7 +24,7 @@ import {
   type ReadRequest,
   type RestartOptions,
   type RowLocation,
-  refusalOf,
+  refusalToBegin,
   type WriteOutcome,
   type WriteRequest,
 } from "../coordinator/coordinator.js";
@@ -76,7 +76,7 @@ function beginsAgreedRead(
   request: ReadRequest,
   done: (outcome: ReadOutcome) => void,
 ): boolean {
-  if (refusalOf(parts, request, parts.refusal()) !== undefined) return false;
+  if (refusalToBegin(parts, request, parts.refusal()) !== undefined) return false;
   const place = locateAgreed(parts, request);
   const plan = planFor(request.level, place.owners, hereOf(parts));
   if (plan.required < quorumOf(place.owners.length)) return false;
@@ -213,7 +213,7 @@ export function writeAgreed(
 ): void {
   const refuse = (failure: Failure) => done({ ok: false, failure });
   const { op, level } = request;
-  const refusal = refusalOf(parts, request, parts.stampRefusal());
+  const refusal = refusalToBegin(parts, request, parts.stampRefusal());
   if (refusal !== undefined) return refuse(refusal);
   if (op.kind !== "put" && op.kind !== "delete") {
     return refuse(failureBeforeSending("type-mismatch", level, `a register has no operation "${op.kind}"`));

@@ -7,7 +7,7 @@
  */
 
 import { each } from "../../util/each.js";
-import { busy, done, type Job, type Step } from "../jobs/job.js";
+import { busy, done, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read } from "../ports.js";
 import type { SyncParts } from "../repair/blocks.js";
@@ -48,7 +48,7 @@ export class ExpirySweep implements Job {
     return this.pass?.entries.map(({ row }) => row) ?? [];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     const { schedule, storage, hybridClock, limits, settle } = this.parts;
     if (this.pass === undefined) {
       const { from, to } = schedule.dueBounds("expiry", EXPIRY_LANE, hybridClock.nowMs());

@@ -12,11 +12,11 @@ import { consensusPartsOf } from "./consensus-parts.js";
 import { expiryRefusalFor } from "./expire.js";
 import { ExpirySweep } from "./expiry-sweep.js";
 import { withLateMerges } from "./late-merges.js";
+import { Tickets } from "./tickets/tickets.js";
 import { BackupHold } from "./transactions/backup-hold.js";
 import { ClosedBuckets } from "./transactions/closed-buckets.js";
 import { versionIn } from "./transactions/own-rows.js";
 import { Transactions } from "./transactions/transactions.js";
-import { Tickets } from "./tickets/tickets.js";
 
 /**
  * Upkeep has the time of so many requests to finish a transaction, which takes several rounds of Paxos in a row. With

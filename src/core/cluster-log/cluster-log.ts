@@ -40,7 +40,7 @@ import {
 import { nodeOfVoter, type VoterChange, type VoterId } from "./raft-types.js";
 import type { StateRecord } from "./records.js";
 import { releaseRefusal } from "./release-refusal.js";
-import { type ClusterState, type Command, type Decision, isLater, positionOf, refusalOf } from "./state.js";
+import { type ClusterState, type Command, commandRefusal, type Decision, isLater, positionOf } from "./state.js";
 import { foundersOf, isMajority, nextVoterChange } from "./voters.js";
 
 export interface ClusterLogParts {
@@ -382,7 +382,7 @@ export class ClusterLog {
       const isOwn = state.history.some((entry) => "decision" in entry && entry.decision.id === decision.id);
       return { kind: isOwn ? "done" : "stale" };
     }
-    const message = refusalOf(state, decision);
+    const message = commandRefusal(state, decision);
     return message === undefined ? undefined : { kind: "refused", message };
   }
 

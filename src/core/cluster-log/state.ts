@@ -105,7 +105,7 @@ export type Decision = Command & Attribution & { readonly after: number; readonl
 
 /** The state after a decision: the same object if it has no effect, undefined if only a later release knows it. */
 export function apply(state: ClusterState, decision: Decision): ClusterState | undefined {
-  if (decision.after !== state.revision || refusalOf(state, decision) !== undefined) return state;
+  if (decision.after !== state.revision || commandRefusal(state, decision) !== undefined) return state;
   const effect = effectOf(state, decision);
   if (effect === undefined) return undefined;
   const next = { ...state, ...effect, revision: state.revision + 1 };
@@ -145,7 +145,7 @@ function withoutOwners(decision: Decision): Decision {
 }
 
 /** Why a command does not fit the state, as a sentence for the operator; undefined: it fits. */
-export function refusalOf(state: ClusterState, command: Command): string | undefined {
+export function commandRefusal(state: ClusterState, command: Command): string | undefined {
   const { phase, old } = state.topology;
   if (command.kind === "bucket") return bucketRefusal(state, command);
   if (command.kind === "plan") {

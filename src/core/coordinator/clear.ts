@@ -31,7 +31,7 @@ import {
   locateRow,
   type ReadRequest,
   type RestartOptions,
-  refusalOf,
+  refusalToBegin,
   type WriteOutcome,
 } from "./coordinator.js";
 import { countedAnswers, planFor, readLevelBefore } from "./quorum.js";
@@ -69,7 +69,7 @@ export function clear(parts: ClearParts, request: ClearRequest, done: (outcome: 
   const { bucket, level, from = NO_BYTES, to = BEHIND_ALL_SORTS } = request;
   const refuse = (kind: FailureKind, detail: string) =>
     done({ ok: false, failure: failureBeforeSending(kind, level, detail) });
-  const refusal = refusalOf(parts, request, parts.stampRefusal());
+  const refusal = refusalToBegin(parts, request, parts.stampRefusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
   if (parts.latticeOf(bucket).hasMarks !== true) return refuse("type-mismatch", ONLY_REGISTER_CELLS);
   const unable = parts.memberAbilities.lacking("clear").join(", ");

@@ -195,7 +195,7 @@ export function failureBeforeSending(
 }
 
 /** Why this request must not begin; undefined when it may. `skew` is why this node's clock does not allow it. */
-export function refusalOf(
+export function refusalToBegin(
   parts: CoordinatorParts,
   { bucket, level }: Pick<ReadRequest, "bucket" | "level">,
   skew: string | undefined,

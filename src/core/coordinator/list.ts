@@ -45,7 +45,7 @@ import {
   locateRow,
   type ReadOutcome,
   type RestartOptions,
-  refusalOf,
+  refusalToBegin,
 } from "./coordinator.js";
 import { countedAnswers, planFor } from "./quorum.js";
 import { QuorumRequest } from "./quorum-request.js";
@@ -183,7 +183,7 @@ export type ListOutcome =
 
 /** Lists one page; `done` is called exactly once. */
 export function list(parts: CoordinatorParts, request: ListRequest, done: (outcome: ListOutcome) => void): void {
-  const refusal = refusalOf(parts, request, parts.refusal());
+  const refusal = refusalToBegin(parts, request, parts.refusal());
   if (refusal === undefined) new ListPath(parts, request, done).nextWave();
   else done({ ok: false, failure: refusal });
 }

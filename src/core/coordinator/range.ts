@@ -50,7 +50,7 @@ import {
   type MergedState,
   type ReplicaCall,
   type RestartOptions,
-  refusalOf,
+  refusalToBegin,
 } from "./coordinator.js";
 import { countedAnswers, type NoPlan, type Owner, type Plan, planFor, quorumOf } from "./quorum.js";
 import { read } from "./read.js";
@@ -369,7 +369,7 @@ export type RangeOutcome =
 
 /** Reads one range; `done` is called exactly once. */
 export function range(parts: CoordinatorParts, request: RangeRequest, done: (outcome: RangeOutcome) => void): void {
-  const refusal = refusalOf(parts, request, parts.refusal());
+  const refusal = refusalToBegin(parts, request, parts.refusal());
   const { from, to } = request;
   if (refusal !== undefined) done({ ok: false, failure: refusal });
   else if (from !== undefined && to !== undefined && compareBytes(from, to) >= 0) done(NOTHING);

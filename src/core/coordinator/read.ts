@@ -21,7 +21,7 @@ import {
   hereOf,
   isAgreed,
   locate,
-  refusalOf,
+  refusalToBegin,
 } from "./coordinator.js";
 import { type Plan, planFor } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
@@ -64,7 +64,7 @@ export function readState(
   done: (found: StateOutcome) => void,
   ownAnswer?: OwnAnswer,
 ): void {
-  const refusal = refusalOf(parts, request, parts.refusal());
+  const refusal = refusalToBegin(parts, request, parts.refusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
   const { row, owners, otherLayoutOwners } = locate(parts, request, request.lateNode);
   const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? otherLayoutOwners : undefined);

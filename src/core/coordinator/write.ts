@@ -32,7 +32,7 @@ import {
   type MergedState,
   ownStampOf,
   type RowLocation,
-  refusalOf,
+  refusalToBegin,
   remainingOp,
   type WriteOutcome,
   type WriteRequest,
@@ -49,7 +49,7 @@ export function write(parts: CoordinatorParts, request: WriteRequest, done: (out
   if (isAgreed(parts, request.bucket)) return parts.agreement.write(parts, request, done);
   const refuse = (failure: Failure) => done({ ok: false, failure });
   const { level } = request;
-  const refusal = refusalOf(parts, request, parts.stampRefusal());
+  const refusal = refusalToBegin(parts, request, parts.stampRefusal());
   if (refusal !== undefined) return refuse(refusal);
   const lattice = parts.latticeOf(request.bucket);
   if (!lattice.accepts(request.op.kind)) {

@@ -36,7 +36,7 @@ import {
   unseenItems,
 } from "./dot-store.js";
 import type { Forgotten, Lattice, View } from "./lattice.js";
-import type { Change, OpRefusal, UnstampedChange } from "./operation.js";
+import type { OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
 import type { Renaming } from "./stamp.js";
 import { type Actor, compareStamps, isAmong, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
@@ -404,7 +404,7 @@ function merge(a: Counter, b: Counter): Counter {
   return isTheirs ? b : { shards, pending, seenPending };
 }
 
-function mutate(state: Counter, { op, stamp, id, context }: Change): Counter {
+function mutate(state: Counter, { op, stamp, id, context }: StampedChange): Counter {
   const { shards, pending, seenPending } = state;
   const seen = id === undefined ? seenPending : joinContexts(seenPending, contextUpTo(stamp));
   if (op.kind !== "add") {
@@ -419,7 +419,7 @@ function mutate(state: Counter, { op, stamp, id, context }: Change): Counter {
   return { shards, pending: withIncrement(pending, stamp, op.by), seenPending: seen };
 }
 
-function refusal({ shards, pending }: Counter, { op, stamp }: Change): OpRefusal | undefined {
+function refusal({ shards, pending }: Counter, { op, stamp }: StampedChange): OpRefusal | undefined {
   return op.kind === "add" ? refusalOfAdd(shards, stamp, op.by, sumPending(pending)) : undefined;
 }
 
@@ -464,7 +464,7 @@ function contextAfterRead(state: Counter, before: Context = EMPTY_CONTEXT): Cont
  * The context of a client after its change. The reply to an increment shows the counter's value. The reply to a delete
  * shows none, and increments that its client has not seen may be left.
  */
-function seenBy(after: Counter, { op, context, stamp }: Change): Context {
+function seenBy(after: Counter, { op, context, stamp }: StampedChange): Context {
   if (op.kind === "add") return contextAfterRead(after);
   return isReset(after) ? contextAfterRead(after, context) : joinContexts(context, contextOfDot(stamp));
 }

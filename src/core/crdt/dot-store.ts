@@ -27,7 +27,7 @@ import {
   isEmptyContext,
   joinContexts,
 } from "./causal-context.js";
-import type { Change } from "./operation.js";
+import type { StampedChange } from "./operation.js";
 import type { Renaming } from "./stamp.js";
 import { compareStamps, type Stamp } from "./stamp.js";
 import { StampPacker } from "./stamp-encoding.js";
@@ -189,7 +189,7 @@ export function removedFrom(entries: Entries<DotStore>): Context {
 export function replacedContext(
   kept: readonly Stamp[],
   ownerContext: Context,
-  { floorUs, context }: Pick<Change, "floorUs" | "context">,
+  { floorUs, context }: Pick<StampedChange, "floorUs" | "context">,
 ): Context {
   const stays = (dot: Stamp) => floorUs !== undefined && dot.timeUs > floorUs && !covers(context, dot);
   if (!kept.some(stays)) return ownerContext;
@@ -344,7 +344,7 @@ export function contextAfterRead<Store>(stores: DotStoreKind<Store>, { context, 
 export function contextAfterShownChange<Store>(
   stores: DotStoreKind<Store>,
   after: Causal<Store>,
-  { context }: Change,
+  { context }: StampedChange,
 ): Context {
   return contextAfterRead(stores, { ...after, context: joinContexts(after.context, context) });
 }
@@ -360,7 +360,7 @@ export function contextAfterShownChange<Store>(
 export function contextAfterUnshownChange<Store>(
   stores: DotStoreKind<Store>,
   after: Causal<Store>,
-  { context, stamp }: Change,
+  { context, stamp }: StampedChange,
 ): Context {
   const seen = joinContexts(context, contextOfDot(stamp));
   const contexts = { ours: after.context, theirs: seen, both: after.context };

@@ -20,7 +20,7 @@ import { type Context, contextOfDot, covers, isEmptyContext, joinContexts } from
 import { coversAnyStampOf } from "./dot-store.js";
 import { IdList } from "./id-list.js";
 import type { GrowthLimits, Lattice } from "./lattice.js";
-import type { Change, OpRefusal, UnstampedChange } from "./operation.js";
+import type { OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
 import { CLIENT, type Renaming, type Stamp } from "./stamp.js";
 
 /** Extends `context` by the first stamp of each change of which it covers a later stamp. */
@@ -191,7 +191,7 @@ function renamed<State>(inner: Lattice<State>, state: State, renamings: readonly
 function refusal<State>(
   inner: Lattice<State>,
   state: WithIds<State>,
-  change: Change,
+  change: StampedChange,
   limits: GrowthLimits,
 ): OpRefusal | undefined {
   const refused = refusalOfId(idsOf(state), change, limits);
@@ -201,7 +201,7 @@ function refusal<State>(
   return inner.refusal(innerOf(state), innerChange(state, change), limits);
 }
 
-function refusalOfId(ids: IdList, { id }: Change, limits: GrowthLimits): OpRefusal | undefined {
+function refusalOfId(ids: IdList, { id }: StampedChange, limits: GrowthLimits): OpRefusal | undefined {
   const known = id === undefined ? undefined : ids.find(id);
   if (known === "other-body") {
     return {
@@ -220,7 +220,7 @@ function isKnown(ids: IdList, { id }: UnstampedChange): boolean {
   return id !== undefined && ids.find(id) !== undefined;
 }
 
-function mutate<State>(inner: Lattice<State>, state: WithIds<State>, change: Change): WithIds<State> {
+function mutate<State>(inner: Lattice<State>, state: WithIds<State>, change: StampedChange): WithIds<State> {
   const { id, stamp } = change;
   const ids = idsOf(state);
   if (isKnown(ids, change)) return state;
@@ -232,19 +232,19 @@ function mutate<State>(inner: Lattice<State>, state: WithIds<State>, change: Cha
 }
 
 /** The change as the inner lattice gets it. */
-function innerChange<State>(state: WithIds<State>, change: Change): Change {
+function innerChange<State>(state: WithIds<State>, change: StampedChange): StampedChange {
   const after = withWholeContext(idsOf(state), change);
   return after.id === undefined ? after : { ...after, floorUs: floorOf(state) };
 }
 
 /** The change with a context that also covers the first stamps, which count. */
-function withWholeContext(ids: IdList, change: Change): Change {
+function withWholeContext(ids: IdList, change: StampedChange): StampedChange {
   const context = withFirstStamps(ids, change.context);
   return context === change.context ? change : { ...change, context };
 }
 
 /** The change under its first stamp, if it was applied before. */
-function withFirstStamp<State>(after: WithIds<State>, change: Change): Change {
+function withFirstStamp<State>(after: WithIds<State>, change: StampedChange): StampedChange {
   const first = change.id === undefined ? undefined : idsOf(after).find(change.id);
   return first === undefined || first === "other-body" ? change : { ...change, stamp: first };
 }

@@ -12,7 +12,7 @@
  */
 import type { Limits } from "../config/limits.js";
 import type { Context } from "./causal-context.js";
-import type { Change, Op, OpRefusal, UnstampedChange } from "./operation.js";
+import type { Op, OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
 import type { EditAnswer, Value } from "./redis-value.js";
 import type { Renaming, Stamp } from "./stamp.js";
 
@@ -109,13 +109,13 @@ export interface Lattice<State> {
    */
   isRepeatable(op: Op, context: Context): boolean;
   /** Why this change to `state` is refused; undefined when it is allowed. Merges are never refused. */
-  refusal(state: State, change: Change, limits: GrowthLimits): OpRefusal | undefined;
+  refusal(state: State, change: StampedChange, limits: GrowthLimits): OpRefusal | undefined;
   /** The state after a change, never below `state`. Runs only on the node that stamps the change. */
-  mutate(state: State, change: Change): State;
+  mutate(state: State, change: StampedChange): State;
   /**
    * The client's context after its change led to `after`. It covers no more than the client was shown or may supersede.
    */
-  seenBy(after: State, change: Change): Context;
+  seenBy(after: State, change: StampedChange): Context;
   /** The values that a client sees at `nowMs` (milliseconds since 1970). */
   view(state: State, nowMs: number): View;
   /** True when nothing but a tombstone is left: tombstone collection may consider it. */
@@ -164,7 +164,7 @@ export interface Lattice<State> {
   /** Whether `incoming` comes from a blind operation (`isBlind`), and needs a higher stamp to replace `present`. */
   supersedes?(present: State, incoming: State): boolean;
   /** The answers to a change of `state`, for lattices in which the state after the change does not tell them. */
-  answersTo?(state: State, change: Change): ChangeAnswers;
+  answersTo?(state: State, change: StampedChange): ChangeAnswers;
 }
 
 /** The changes that a state has yet to forget. */

@@ -60,7 +60,7 @@ import {
   skimField,
   writeEachField,
 } from "./map-fields.js";
-import type { Change, EditMap, Op, OpRefusal, UnstampedChange } from "./operation.js";
+import type { EditMap, Op, OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
 import {
   type CausalType,
   type Concern,
@@ -221,10 +221,10 @@ function storeAt<Store extends FieldStore>(fields: Fields, kind: string, text: s
 
 function firstRefusal<Item>(
   items: readonly Item[],
-  refusalOf: (item: Item) => OpRefusal | undefined,
+  itemRefusal: (item: Item) => OpRefusal | undefined,
 ): OpRefusal | undefined {
   for (const item of items) {
-    const refusal = refusalOf(item);
+    const refusal = itemRefusal(item);
     if (refusal !== undefined) return refusal;
   }
   return undefined;
@@ -249,7 +249,7 @@ const FIELDS: DotStoreKind<Fields> = {
   note: maps.note,
 };
 
-function mutate(state: FieldMap, change: Change): FieldMap {
+function mutate(state: FieldMap, change: StampedChange): FieldMap {
   const { op, stamp, context, id } = change;
   // Without a context, a change removes everything that this owner has.
   const seen = isEmptyContext(context) ? state.context : context;
@@ -273,7 +273,12 @@ function isNeverRefused(op: Op): boolean {
  * Why a change is refused. `elsewhereBytes` is the size of fields that are not in `state`, because they were not
  * decoded.
  */
-function refusal(state: FieldMap, change: Change, limits: GrowthLimits, elsewhereBytes = 0): OpRefusal | undefined {
+function refusal(
+  state: FieldMap,
+  change: StampedChange,
+  limits: GrowthLimits,
+  elsewhereBytes = 0,
+): OpRefusal | undefined {
   const { op, stamp } = change;
   if (op.kind !== "edit-map" || isNeverRefused(op)) return undefined;
   const refused = refusalOfFields(op, state.store, stamp, limits);

@@ -85,7 +85,7 @@ export const ID_BYTES = 16;
 export const BODY_BYTES = 8;
 
 /** An operation with everything that its effect depends on. */
-export interface Change {
+export interface StampedChange {
   readonly op: Op;
   /** The change's dot, which is above all stamps of the key on the node that applies it. */
   readonly stamp: Stamp;
@@ -106,7 +106,7 @@ export interface Change {
 }
 
 /** A change that is not stamped yet. */
-export type UnstampedChange = Pick<Change, "op" | "context" | "id">;
+export type UnstampedChange = Pick<StampedChange, "op" | "context" | "id">;
 
 /** Why an operation is refused in the key's present state. */
 export interface OpRefusal {

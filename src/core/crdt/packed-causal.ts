@@ -22,7 +22,7 @@ import {
   writeEachEntry,
 } from "./encoding.js";
 import type { Content, GrowthLimits, Lattice, View } from "./lattice.js";
-import type { Change, Op, OpRefusal, UnstampedChange } from "./operation.js";
+import type { Op, OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
 import { assemble, Rest } from "./packed-assembly.js";
 import { type Absorbs, ascending, PackedState, type Packing } from "./packed-state.js";
 import { type MaybePacked, type OrWhole, WHOLE, withPartialDecoding } from "./partial-decoding.js";
@@ -52,7 +52,12 @@ export interface CausalType<Inner extends DotStore> {
   readonly lattice: Lattice<State<Inner>>;
   readonly stores: DotStoreKind<Entries<Inner>>;
   /** The lattice's `refusal` for a part of a state. `elsewhereBytes` is the size of all other entries. */
-  refusal(part: State<Inner>, change: Change, limits: GrowthLimits, elsewhereBytes: number): OpRefusal | undefined;
+  refusal(
+    part: State<Inner>,
+    change: StampedChange,
+    limits: GrowthLimits,
+    elsewhereBytes: number,
+  ): OpRefusal | undefined;
   /** Whether an edit is accepted whatever the state is, so that no entry has to be decoded to check it. */
   isNeverRefused?(op: Op): boolean;
   readonly absorbs?: Absorbs;

@@ -11,7 +11,7 @@
 import { equalBytes } from "../../util/bytes.js";
 import type { Context } from "./causal-context.js";
 import type { ChangeAnswers, GrowthLimits, Lattice, View } from "./lattice.js";
-import type { Change, OpRefusal, UnstampedChange } from "./operation.js";
+import type { OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
 import { mergePacked } from "./packed-merge.js";
 import { type Named, PackedState, type Packing, type WithContext } from "./packed-state.js";
 import type { Stamp } from "./stamp.js";
@@ -28,13 +28,17 @@ export const WHOLE: unique symbol = Symbol("whole");
 /** The operations of `Lattice` for which each type has its own way with a packed state. */
 export interface PackedOperations<State extends WithContext, Entry extends Named> {
   readonly packing: Packing<State, Entry>;
-  refusal(state: PackedState<State, Entry>, change: Change, limits: GrowthLimits): OrWhole<OpRefusal | undefined>;
-  mutate(state: PackedState<State, Entry>, change: Change): OrWhole<MaybePacked<State, Entry>>;
-  seenBy(after: PackedState<State, Entry>, change: Change): OrWhole<Context>;
+  refusal(
+    state: PackedState<State, Entry>,
+    change: StampedChange,
+    limits: GrowthLimits,
+  ): OrWhole<OpRefusal | undefined>;
+  mutate(state: PackedState<State, Entry>, change: StampedChange): OrWhole<MaybePacked<State, Entry>>;
+  seenBy(after: PackedState<State, Entry>, change: StampedChange): OrWhole<Context>;
   view(state: PackedState<State, Entry>, nowMs: number): OrWhole<View>;
   viewInParts(state: MaybePacked<State, Entry>, nowMs: number): OrWhole<View>;
   removeObserved?(state: PackedState<State, Entry>, change: UnstampedChange): MaybePacked<State, Entry> | undefined;
-  answersTo?(state: PackedState<State, Entry>, change: Change): OrWhole<ChangeAnswers>;
+  answersTo?(state: PackedState<State, Entry>, change: StampedChange): OrWhole<ChangeAnswers>;
   /** A part of the state that has all its pending increments (counter.ts). */
   pendingPart?(state: PackedState<State, Entry>): State;
   /** Changes that part, and leaves the rest as it is. */
@@ -250,7 +254,7 @@ export class StateInBytes<State> {
     return { both, theirLast: lattice.lastStamp(theirs.state) };
   }
 
-  change(change: Change, limits: GrowthLimits): OpRefusal | ChangedState<State> {
+  change(change: StampedChange, limits: GrowthLimits): OpRefusal | ChangedState<State> {
     const { lattice } = this;
     const refusal = lattice.refusal(this.state, change, limits);
     if (refusal !== undefined) return refusal;

@@ -8,7 +8,7 @@
  * some have expired. The next edit ends either condition.
  */
 import type { Lattice, RedisCollection, View } from "./lattice.js";
-import type { Change } from "./operation.js";
+import type { StampedChange } from "./operation.js";
 import { assemble, Rest } from "./packed-assembly.js";
 import { mergePacked } from "./packed-merge.js";
 import { ascending, PackedState, type Packing } from "./packed-state.js";
@@ -240,9 +240,9 @@ interface PartlyChanged extends Changed {
 }
 
 /** The result of each change, which is computed once for its refusal, its state and its answers. */
-const CHANGED = new WeakMap<Change, PartlyChanged>();
+const CHANGED = new WeakMap<StampedChange, PartlyChanged>();
 
-function changed(packed: Packed, change: Change): OrWhole<PartlyChanged> {
+function changed(packed: Packed, change: StampedChange): OrWhole<PartlyChanged> {
   const { sample } = packed;
   const known = CHANGED.get(change);
   if (known?.before === sample) return known;

@@ -16,7 +16,7 @@ import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
 import { joinSorted } from "../../util/sorted.js";
 import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
 import { type ChangeAnswers, type Content, type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
-import type { Change, EditRedis, Op, OpRefusal } from "./operation.js";
+import type { EditRedis, Op, OpRefusal, StampedChange } from "./operation.js";
 import { type AnyEdit, dependsOnValue, resolveEdit, withoutRepeats } from "./redis-dependent-edits.js";
 import {
   BOTTOM,
@@ -306,7 +306,7 @@ function isBlind(op: Op): boolean {
 }
 
 /** The edits of any change; undefined for JSON that is no value. */
-export function editsOf(state: RedisState, { op, context, stamp }: Change): Omit<EditRedis, "kind"> | undefined {
+export function editsOf(state: RedisState, { op, context, stamp }: StampedChange): Omit<EditRedis, "kind"> | undefined {
   if (op.kind === "edit-redis") return op;
   const nowMs = Math.floor(stamp.timeUs / 1000);
   if (op.kind !== "put") {
@@ -335,9 +335,9 @@ export interface Changed extends ChangeAnswers {
  * The result of each change. An owner asks separately for the refusal, the state and the answers of a change, and this
  * cache lets it be computed once for all three.
  */
-const CHANGED = new WeakMap<Change, Changed>();
+const CHANGED = new WeakMap<StampedChange, Changed>();
 
-function changed(before: RedisState, change: Change): Changed {
+function changed(before: RedisState, change: StampedChange): Changed {
   const known = CHANGED.get(change);
   if (known?.before === before) return known;
   const made = applyEdits(before, editsOf(before, change) ?? { nowMs: 0, edits: [] }, change.stamp, undefined);
@@ -359,7 +359,7 @@ export function applyEdits(
   return { before, after: editing.state, answers, hasLost: editing.hasLost };
 }
 
-function mutate(state: RedisState, change: Change): RedisState {
+function mutate(state: RedisState, change: StampedChange): RedisState {
   const { op, stamp } = change;
   if (op.kind === "put" && isBlind(op)) return merge(state, { ...BOTTOM, base: baseOf(op, stamp) });
   const last = lastStamp(state);
@@ -378,7 +378,7 @@ export function bytesOf({ base, entries }: Pick<RedisState, "base" | "entries">)
   return bytes;
 }
 
-function refusal(state: RedisState, change: Change, limits: GrowthLimits): OpRefusal | undefined {
+function refusal(state: RedisState, change: StampedChange, limits: GrowthLimits): OpRefusal | undefined {
   if (isBlind(change.op)) return undefined;
   if (editsOf(state, change) === undefined) {
     return { kind: "type-mismatch", detail: `${VALUE_JSON} is JSON such as {"type":"hash","entries":[["a","b"]]}` };

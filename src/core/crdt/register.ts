@@ -13,7 +13,7 @@
 import { compareBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import { contextUpTo, EMPTY_CONTEXT } from "./causal-context.js";
 import type { Content, Lattice, View } from "./lattice.js";
-import type { Change } from "./operation.js";
+import type { StampedChange } from "./operation.js";
 import { compareStamps, readStamp, type Stamp, writeStamp } from "./stamp.js";
 
 /** A written register; bottom is undefined. */
@@ -50,7 +50,7 @@ function merge(a: Register, b: Register): Register {
   return compare(a, b) >= 0 ? a : b;
 }
 
-function mutate(state: Register, { op, stamp }: Change): Register {
+function mutate(state: Register, { op, stamp }: StampedChange): Register {
   const next: WrittenRegister =
     op.kind === "put"
       ? { stamp, tombstone: false, contentType: op.contentType, value: op.value, expiresAtMs: op.expiresAtMs }

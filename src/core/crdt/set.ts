@@ -45,7 +45,7 @@ import {
   writeItems,
 } from "./encoding.js";
 import { type Content, type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
-import type { Change, EditSet, OpRefusal } from "./operation.js";
+import type { EditSet, OpRefusal, StampedChange } from "./operation.js";
 import { type CausalType, type Concerns, HAS_VALUE, packedCausal } from "./packed-causal.js";
 import type { PackedState } from "./packed-state.js";
 import type { Skimmer } from "./skimmer.js";
@@ -74,7 +74,7 @@ export function renameElements(elements: Elements, seen: Context, renaming: Rena
 }
 
 /** The data that an edit needs besides the elements. */
-export interface EditingElements extends Pick<Change, "floorUs" | "context"> {
+export interface EditingElements extends Pick<StampedChange, "floorUs" | "context"> {
   readonly dot: Stamp;
   /** The context of the owner that applies the edit: an add replaces what it covers. */
   readonly held: Context;
@@ -191,7 +191,7 @@ const ELEMENTS: DotStoreKind<Elements> = {
   note: noteElements,
 };
 
-function mutate(state: TextSet, change: Change): TextSet {
+function mutate(state: TextSet, change: StampedChange): TextSet {
   const { op, stamp, context } = change;
   // Without a context, a change removes everything that this owner has.
   const seen = isEmptyContext(context) ? state.context : context;
@@ -207,7 +207,7 @@ function mutate(state: TextSet, change: Change): TextSet {
  */
 function refusal(
   { store }: TextSet,
-  { op, id }: Change,
+  { op, id }: StampedChange,
   limits: GrowthLimits,
   elsewhereBytes = 0,
 ): OpRefusal | undefined {
@@ -255,7 +255,7 @@ export const set: Lattice<TextSet> = {
 };
 
 /** Whether a change must read a quorum first. A removal needs a context: the client's, or else that of a quorum. */
-function readsFirst(op: Change["op"], context: Context): boolean {
+function readsFirst(op: StampedChange["op"], context: Context): boolean {
   const removes = op.kind === "delete" || (op.kind === "edit-set" && op.remove.length > 0);
   return removes && isEmptyContext(context);
 }

@@ -35,7 +35,7 @@ import {
 } from "./dot-store.js";
 import { causalEncoding, readItems, writeItems } from "./encoding.js";
 import type { GrowthLimits, Lattice, View } from "./lattice.js";
-import type { Change, OpRefusal, Put } from "./operation.js";
+import type { OpRefusal, Put, StampedChange } from "./operation.js";
 import type { Stamp } from "./stamp.js";
 
 /** A value under the dot of its write. */
@@ -68,13 +68,13 @@ const VALUES: DotStoreKind<readonly Sibling[]> = {
  * The context of the values that a change supersedes. A delete without a context supersedes everything that its owner
  * has.
  */
-function supersededBy({ context: present, store }: Siblings, { op, context, expiredMs = 0 }: Change): Context {
+function supersededBy({ context: present, store }: Siblings, { op, context, expiredMs = 0 }: StampedChange): Context {
   if (op.kind === "delete" && isEmptyContext(context)) return present;
   const expired = store.filter((sibling) => !isAlive(sibling, expiredMs));
   return expired.reduce((seen, { timeUs, actor }) => joinContexts(seen, contextOfDot({ timeUs, actor })), context);
 }
 
-function mutate(state: Siblings, change: Change): Siblings {
+function mutate(state: Siblings, change: StampedChange): Siblings {
   const { op, stamp } = change;
   const delta = op.kind === "put" ? [siblingOf(op, stamp)] : [];
   return changeCausal(VALUES, state, stamp, supersededBy(state, change), delta);
@@ -84,7 +84,7 @@ function siblingOf({ contentType, value, expiresAtMs }: Put, { timeUs, actor }: 
   return { timeUs, actor, contentType, value, expiresAtMs };
 }
 
-function refusal(state: Siblings, change: Change, limits: GrowthLimits): OpRefusal | undefined {
+function refusal(state: Siblings, change: StampedChange, limits: GrowthLimits): OpRefusal | undefined {
   const { op } = change;
   if (op.kind !== "put") return undefined;
   const left = unseenItems(state.store, supersededBy(state, change));

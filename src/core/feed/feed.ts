@@ -15,7 +15,7 @@ import {
   type Failure,
   type FailureKind,
   failureBeforeSending,
-  refusalOf,
+  refusalToBegin,
 } from "../coordinator/coordinator.js";
 import type { Cancel, NodeId } from "../ports.js";
 import { skewMsMax } from "../replica/entry-age.js";
@@ -180,7 +180,7 @@ class Reader {
     if (cursor !== undefined && cursor.feed !== feed)
       return this.expire("the feed has been switched off since, or its bucket dropped");
     // The mark is taken from this node's clock.
-    const refusal = refusalOf(many, { bucket, level: "QUORUM" }, many.stampRefusal());
+    const refusal = refusalToBegin(many, { bucket, level: "QUORUM" }, many.stampRefusal());
     if (refusal !== undefined) return this.fail(refusal);
     if (cursor?.survivors !== undefined) return this.continueSurvivors(cursor, cursor.survivors);
     const begunUs = many.entryAges.nowUs();

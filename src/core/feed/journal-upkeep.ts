@@ -8,7 +8,7 @@
  */
 
 import type { Limits } from "../config/limits.js";
-import { busy, done, idle, type Job, type Step } from "../jobs/job.js";
+import { busy, done, idle, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun, JobRunner } from "../jobs/runner.js";
 import { type NodeId, type Read, type Row, StorageDamage, type World } from "../ports.js";
 import { unlessDamaged } from "../replica/damage.js";
@@ -87,7 +87,7 @@ export class JournalUpkeep implements Job {
     return reads;
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     const { journals, horizon, limits } = this.parts;
     this.watchMembers();
     horizon.save();

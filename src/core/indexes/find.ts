@@ -25,7 +25,7 @@ import {
   locate,
   type ReadOutcome,
   type ReadRequest,
-  refusalOf,
+  refusalToBegin,
 } from "../coordinator/coordinator.js";
 import type { Content, View } from "../crdt/lattice.js";
 import type { LostData } from "../replica/lost-data.js";
@@ -74,7 +74,7 @@ const DATA_LOST_DETAIL =
 export function find(parts: FindParts, request: FindRequest, done: (outcome: FindOutcome) => void): void {
   const { bucket, level } = request;
   const refuse = (failure: Failure) => done({ ok: false, failure });
-  const refusal = refusalOf(parts, request, parts.refusal());
+  const refusal = refusalToBegin(parts, request, parts.refusal());
   if (refusal !== undefined) return refuse(refusal);
   const index = parts.indexEntries.indexesOf(bucket).find(({ name }) => name === request.index);
   if (index === undefined) {

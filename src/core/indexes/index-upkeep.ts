@@ -5,7 +5,7 @@
 
 import { wordAt } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
-import { busy, done, type Job, type Step } from "../jobs/job.js";
+import { busy, done, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read, Write } from "../ports.js";
 import type { ScrubOrder } from "../repair/scrub.js";
@@ -104,7 +104,7 @@ export class IndexUpkeep implements Job {
   }
 
   /** Deletes a slice of the entries that belong to no index in effect. */
-  step(step: Step): void {
+  step(step: JobStep): void {
     const deletes = this.leftOver();
     this.lastDeleted = deletes.at(-1)?.key;
     step.count(deletes.length);

@@ -17,8 +17,8 @@ import {
   done,
   idle,
   type Job,
+  type JobStep,
   type Outcome,
-  type Step,
   UNTIL_REPAIRED,
   UNTIL_WRITABLE,
 } from "../jobs/job.js";
@@ -212,7 +212,7 @@ export class IndexWalk implements Job {
     return slice === undefined ? [] : [slice.scan];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     const slice = this.nextSlice();
     if (this.mustSave) this.save(step, this.progress);
     else if (slice === undefined) this.begin(step);
@@ -224,7 +224,7 @@ export class IndexWalk implements Job {
     return position && new IndexSlice(this.parts, this.index, position, { ...counted });
   }
 
-  private begin(step: Step): void {
+  private begin(step: JobStep): void {
     this.isDue &&= this.order?.isCheck === true;
     this.progress = { ...this.progress, position: startOf(this.index), counted: NO_COUNTS };
     this.save(step, this.progress);
@@ -237,7 +237,7 @@ export class IndexWalk implements Job {
     return this.isDue ? PAUSE_MS : Math.max(PAUSE_MS, restMs);
   }
 
-  private walk(step: Step, slice: IndexSlice): void {
+  private walk(step: JobStep, slice: IndexSlice): void {
     const { storage, clock } = this.parts;
     const position = slice.compare();
     const { writes, counts } = slice;
@@ -273,7 +273,7 @@ export class IndexWalk implements Job {
    * Commits the progress with these writes, and goes on from there. After a failure it goes on from where it was. `wrong`
    * is given after a slice: the number of its entries that were wrong or missing.
    */
-  private save(step: Step, next: Progress, writes: readonly Write[] = [], wrong?: number): void {
+  private save(step: JobStep, next: Progress, writes: readonly Write[] = [], wrong?: number): void {
     this.saving = next;
     step.tryCommit([...writes, this.recordOf(next)], (isDurable) => {
       const saved = this.saving ?? next;

@@ -3,7 +3,7 @@
  *
  * A job has no timer. Each step ends with an outcome, from which the runner (runner.ts) schedules the next one:
  *
- *     step(step: Step): void {
+ *     step(step: JobStep): void {
  *       const deletes = this.nextDeletes();
  *       if (deletes.length === 0) return step.end(done(INTERVAL_MS));
  *       step.commit(deletes, () => busy());
@@ -43,13 +43,13 @@ export interface Job {
   /** What the next step will read. While the disk is slow, the step waits until that is cached. */
   nextReads(): readonly Read[];
   /** Does a bounded piece of work. If it throws `StorageDamage`, the job counts as blocked, and is tried again. */
-  step(step: Step): void;
+  step(step: JobStep): void;
   /** The share of the present pass that is done, from 0 to 1. A job that cannot know its end has no such method. */
   shareDone?(): number;
 }
 
 /** A step that has begun. It lasts until `end` or `commit` ends it, which may be in a later turn. */
-export interface Step {
+export interface JobStep {
   /** How long the step has waited for the disk and the throttle. */
   readonly waitedMs: number;
   /** Counts the records that the step has dealt with. */

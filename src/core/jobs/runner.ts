@@ -14,8 +14,8 @@ import {
   JOB_NAMES,
   type Job,
   type JobStatus,
+  type JobStep,
   type Outcome,
-  type Step,
   UNTIL_REPAIRED,
   UNTIL_WOKEN,
   UNTIL_WRITABLE,
@@ -97,7 +97,7 @@ export class JobRun {
   }
 
   /** Does the same as `start`, with a first step that is made within this turn. */
-  startWith(first: (step: Step) => void): void {
+  startWith(first: (step: JobStep) => void): void {
     if (this.phase === "stopped") return;
     this.forgetPass();
     this.step(first, 0);
@@ -163,7 +163,7 @@ export class JobRun {
     if (reads.length === 0 || storage.readAhead?.(reads, onCached) !== true) onCached();
   }
 
-  private step(work: (step: Step) => void, waitedMs: number): void {
+  private step(work: (step: JobStep) => void, waitedMs: number): void {
     const { clock, storage, meter, limits } = this.parts;
     const isCurrent = this.enter("stepping");
     const labels = { name: this.job.name };
@@ -179,11 +179,11 @@ export class JobRun {
       pass.records += records;
       if (records > 0) meter.count("murmur_job_records_total", labels, records);
     };
-    const tryCommit: Step["tryCommit"] = (writes, onEnd) =>
+    const tryCommit: JobStep["tryCommit"] = (writes, onEnd) =>
       storage.commit(writes, (error) => {
         if (isCurrent()) end(onEnd(error === undefined));
       });
-    const commit: Step["commit"] = (writes, onDurable) =>
+    const commit: JobStep["commit"] = (writes, onDurable) =>
       tryCommit(writes, (isDurable) => (isDurable ? onDurable() : blocked(UNTIL_WRITABLE, limits.healRetryMs)));
     try {
       work({ waitedMs, count, end, commit, tryCommit });

@@ -132,7 +132,7 @@ export class PeerSettings {
   }
 
   /** Why this bucket cannot be used now; undefined: all nodes that run know it. */
-  refusalOf(bucket: string, isAlive: (node: NodeId) => boolean): string | undefined {
+  unknownBucketRefusal(bucket: string, isAlive: (node: NodeId) => boolean): string | undefined {
     // This node itself always counts: a peer that has the bucket may be running although this node does not reach it.
     const nodes = this.lacking.get(bucket)?.filter((node) => node === this.self || isAlive(node));
     if (nodes === undefined || nodes.length === 0) return undefined;

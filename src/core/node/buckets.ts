@@ -60,7 +60,7 @@ export function bucketsOf({ config, ring, logged, hasRows, peerSettings, redisPe
   const latticeOf = latticesOf(config, settingsOf);
   const filesRefusal = (bucket: string) => {
     const name = ring.topology.drops === undefined ? bucket : publicNameOf(bucket);
-    if (name === bucket) return peerSettings?.refusalOf(bucket, isAlive);
+    if (name === bucket) return peerSettings?.unknownBucketRefusal(bucket, isAlive);
     return isMade(logged(name)) ? undefined : peerSettings?.refusalAfterDrop(name, isAlive);
   };
   const presentRefusal = (bucket: string) =>

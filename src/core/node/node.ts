@@ -5,13 +5,13 @@
  * its callbacks come after that turn.
  */
 
+import { writeWithTicket } from "../agreement/tickets/write-with-ticket.js";
 import type {
   ReadTogetherOutcome,
   ReadTogetherRequest,
   TransactOutcome,
   TransactRequest,
 } from "../agreement/transactions/transaction-api.js";
-import { writeWithTicket } from "../agreement/tickets/write-with-ticket.js";
 import { withDeclaredFeatures } from "../cluster-log/alter.js";
 import type { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { DropCommand } from "../cluster-log/drop.js";

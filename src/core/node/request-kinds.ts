@@ -113,9 +113,9 @@ export const BATCH: RequestKind<BatchRequest, BatchOutcome> = {
     writes: withStoredNames(drops, writes),
   }),
   beginIfCurrent(buckets, request, begin, answer) {
-    const refusalOf = (item: InOneBucket) => refusalIfOutdated(buckets, item);
-    if (!request.reads.some(refusalOf) && !request.writes.some(refusalOf)) return begin(request, answer);
-    const [ofReads, ofWrites] = [request.reads.map(refusalOf), request.writes.map(refusalOf)];
+    const ifOutdated = (item: InOneBucket) => refusalIfOutdated(buckets, item);
+    if (!request.reads.some(ifOutdated) && !request.writes.some(ifOutdated)) return begin(request, answer);
+    const [ofReads, ofWrites] = [request.reads.map(ifOutdated), request.writes.map(ifOutdated)];
     const reads = request.reads.filter((_, index) => ofReads[index] === undefined);
     const writes = request.writes.filter((_, index) => ofWrites[index] === undefined);
     begin({ reads, writes }, (rest) =>

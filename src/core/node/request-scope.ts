@@ -32,7 +32,12 @@ const KEYS_MAX = 256;
 export function callFilterOf(scope: RequestScope, ring: Ring): CallFilter {
   const { drops } = ring.topology;
   if ("work" in scope) {
-    return { rows: [], tickets: [], kinds: KINDS[scope.work], bucket: scope.bucket && storedNameOf(drops, scope.bucket) };
+    return {
+      rows: [],
+      tickets: [],
+      kinds: KINDS[scope.work],
+      bucket: scope.bucket && storedNameOf(drops, scope.bucket),
+    };
   }
   const rowOf = ({ bucket: name, key, sort = NO_BYTES }: NamedKey): Uint8Array => {
     const bucket = storedNameOf(drops, name);

@@ -3,7 +3,7 @@
  */
 
 import { each } from "../../util/each.js";
-import { busy, done, idle, type Job, type Outcome, type Step } from "../jobs/job.js";
+import { busy, done, idle, type Job, type JobStep, type Outcome } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read, Row } from "../ports.js";
 import type { SyncParts } from "../repair/blocks.js";
@@ -66,7 +66,7 @@ export class PartitionDrop implements Job {
     return [{ ...range, ...this.sliceSize }];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     const present = this.present as Present;
     const { order, cursor, to } = present;
     if (order.isOver()) return step.end(this.end(order, idle()));
@@ -111,7 +111,7 @@ export class PartitionDrop implements Job {
     else merkle.replace(key, undefined, onCommitted);
   }
 
-  private dropRecords(step: Step, { order, index, from, to }: Present): void {
+  private dropRecords(step: JobStep, { order, index, from, to }: Present): void {
     const { rowsMax, bytesMax } = this.sliceSize;
     const keys = agreementKeysFrom(this.parts.storage, agreementKeyOf(from), rowsMax, bytesMax, agreementKeyOf(to));
     const deletes = keys.map((key) => ({ key, value: undefined }));

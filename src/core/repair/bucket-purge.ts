@@ -11,7 +11,7 @@
 import { textOf } from "../../util/bytes.js";
 import { each } from "../../util/each.js";
 import type { AnyLattice } from "../crdt/registry.js";
-import { blocked, busy, done, idle, type Job, type Step, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
+import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read, Row } from "../ports.js";
 import { BucketWalk, type BucketWalkParts } from "../replica/bucket-walk.js";
@@ -84,7 +84,7 @@ export class BucketPurge implements Job {
     return this.walk?.nextReads() ?? [];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     const { walk } = this;
     if (walk === undefined) return this.beginWalk(step);
     if (walk.isOver) return this.endWalk(step, walk);
@@ -137,7 +137,7 @@ export class BucketPurge implements Job {
     this.parts.log.warn(sentence, { bucket, key: textOf(keyOfRow(row)) });
   }
 
-  private beginWalk(step: Step): void {
+  private beginWalk(step: JobStep): void {
     const [first] = this.queue;
     if (first === undefined) return step.end(idle());
     // A scan does not show the writes from before the drop until they are durable.
@@ -148,7 +148,7 @@ export class BucketPurge implements Job {
     });
   }
 
-  private endWalk(step: Step, { bucket, hasGaps }: BucketWalk): void {
+  private endWalk(step: JobStep, { bucket, hasGaps }: BucketWalk): void {
     const placement = this.queue.get(bucket) as number;
     this.walk = undefined;
     this.queue.delete(bucket);

@@ -9,7 +9,7 @@
  */
 import { equalBytes } from "../../util/bytes.js";
 import { type ClearMark, purgedCell } from "../crdt/clear-mark.js";
-import { blocked, busy, done, type Job, type Outcome, type Step, UNTIL_REPAIRED } from "../jobs/job.js";
+import { blocked, busy, done, type Job, type JobStep, type Outcome, UNTIL_REPAIRED } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import { type Read, type Row, type Storage, StorageDamage } from "../ports.js";
 import { isUnusable } from "../replica/damage.js";
@@ -78,7 +78,7 @@ export class Purge implements Job {
     return from === undefined ? [] : [{ from, to: rowWithSort(from, Uint8Array.of(0xff)), rowsMax, bytesMax }];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     const { storage, limits } = this.parts;
     const credit = this.credit ?? { rows: 0, bytes: 0 };
     const usualRows = Math.ceil(limits.scanRowsMax * SHARE_OF_SCAN);

@@ -20,7 +20,7 @@
 
 import { bytesToMapKey, compareBytes, equalBytes } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
-import { blocked, busy, done, idle, type Job, type Step } from "../jobs/job.js";
+import { blocked, busy, done, idle, type Job, type JobStep } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import { type Read, type Row, StorageDamage, type StorageError } from "../ports.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
@@ -216,7 +216,7 @@ export class Scrub implements Job {
     return this.hasBegun ? [{ from: this.position, to: ALL_ROWS.to, ...this.sliceSize }] : [];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     if (this.hasBegun) return this.checkNext(step);
     if (!this.awaitsPeer()) {
       this.resume();
@@ -224,7 +224,7 @@ export class Scrub implements Job {
     } else step.end(blocked("a peer has answered", this.parts.limits.syncRetryMs));
   }
 
-  private checkNext(step: Step): void {
+  private checkNext(step: JobStep): void {
     const { storage, meter } = this.parts;
     if (this.pass.onEnd === undefined) this.hasRenewed = false;
     const first = this.leaves.numberOf(this.position);
@@ -246,7 +246,7 @@ export class Scrub implements Job {
   }
 
   /** A pass of the slow walk is complete when it is back where it began. */
-  private goRound(step: Step, leaves: number, isAtEnd: boolean): void {
+  private goRound(step: JobStep, leaves: number, isAtEnd: boolean): void {
     if (isAtEnd) this.begin(this.pass, 0);
     if (this.pass.leaves < this.leaves.total) return step.end(busy(this.pauseMs(leaves)));
     this.pass = newPass(WHOLE, undefined);
@@ -254,7 +254,7 @@ export class Scrub implements Job {
   }
 
   /** Ends a walk without pauses, and goes back to the slow one. */
-  private finish(step: Step): void {
+  private finish(step: JobStep): void {
     const { onEnd, isCheck, bucket } = this.pass;
     const report = { ...this.report(), progress: 1 };
     const isComplete = !isCheck && bucket === undefined;

@@ -8,7 +8,7 @@
 
 import { equalBytes, wordAt } from "../../util/bytes.js";
 import type { Limits } from "../config/limits.js";
-import { blocked, busy, done, idle, type Job, type Step, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
+import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
 import type { JobRun, JobRunner } from "../jobs/runner.js";
 import { type Read, type Row, StorageDamage, type World, type Write } from "../ports.js";
 import type { Span } from "../rpc/messages.js";
@@ -151,7 +151,7 @@ export class DirectoryUpkeep implements Job {
     return [{ from: build.position, to, rowsMax, bytesMax }];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     if (!this.isTrusted) return this.buildAll(step);
     if (this.hasEarlierCommits) {
       return step.commit([], () => {
@@ -181,7 +181,7 @@ export class DirectoryUpkeep implements Job {
     return Math.min(SAMPLE_ENTRIES_MAX, this.parts.limits.scanRowsMax);
   }
 
-  private buildAll(step: Step): void {
+  private buildAll(step: JobStep): void {
     const build: Build = { buckets: "all", position: ALL_ENTRIES.from };
     const coverage = { origin: this.origin, large: this.coverage.large, build };
     step.commit([putCoverage(coverage)], () => {
@@ -191,7 +191,7 @@ export class DirectoryUpkeep implements Job {
     });
   }
 
-  private clearNext(step: Step, from: Uint8Array): void {
+  private clearNext(step: JobStep, from: Uint8Array): void {
     const deletes = this.deletesIn({ from, to: ALL_ENTRIES.to });
     const last = deletes[this.parts.limits.scanRowsMax - 1];
     step.count(deletes.length);
@@ -199,7 +199,7 @@ export class DirectoryUpkeep implements Job {
   }
 
   /** A row that cannot be read blocks the build, because its bucket is unknown. */
-  private buildNext(step: Step, { buckets, position }: Build): void {
+  private buildNext(step: JobStep, { buckets, position }: Build): void {
     const { storage } = this.parts.world;
     const { scanRowsMax, scanBytesMax, healRetryMs } = this.parts.limits;
     const rows = storage.scan(position, ALL_ROWS.to, scanRowsMax, scanBytesMax);
@@ -216,7 +216,7 @@ export class DirectoryUpkeep implements Job {
     this.advance(step, writes, last && { buckets, position: positionAfter(last.key) });
   }
 
-  private advance(step: Step, writes: readonly Write[], build: Build | undefined): void {
+  private advance(step: JobStep, writes: readonly Write[], build: Build | undefined): void {
     const coverage = { ...this.coverage, build };
     step.commit([...writes, putCoverage(coverage)], () => {
       this.coverage = coverage;
@@ -264,7 +264,7 @@ export class DirectoryUpkeep implements Job {
     return keys >= LARGE_SCANS * limits.scanRowsMax && keys * LARGE_RATIO >= rows;
   }
 
-  private exclude(step: Step, bucket: string): void {
+  private exclude(step: JobStep, bucket: string): void {
     let { large, build } = this.coverage;
     if (build !== undefined && build.buckets !== "all") {
       const buckets = build.buckets.filter((each) => each !== bucket);
@@ -274,7 +274,7 @@ export class DirectoryUpkeep implements Job {
   }
 
   /** Not all of a long list of buckets can still be large, so its oldest ones return even if nobody lists them. */
-  private includeSparse(step: Step): void {
+  private includeSparse(step: JobStep): void {
     const { large } = this.coverage;
     const surplus = large.length - SPARSE_RATIO * this.parts.owners.placements;
     const buckets = large.filter((bucket, index) => index < surplus || this.sparse.has(bucket));
@@ -283,7 +283,7 @@ export class DirectoryUpkeep implements Job {
     this.setLarge(step, others, { buckets, position: ALL_ROWS.from });
   }
 
-  private setLarge(step: Step, large: readonly string[], build: Build | undefined): void {
+  private setLarge(step: JobStep, large: readonly string[], build: Build | undefined): void {
     const coverage = { origin: this.coverage.origin, large, build };
     step.commit([putCoverage(coverage)], () => {
       this.coverage = coverage;
@@ -295,7 +295,7 @@ export class DirectoryUpkeep implements Job {
     });
   }
 
-  private dropEntries(step: Step, bucket: string): void {
+  private dropEntries(step: JobStep, bucket: string): void {
     const deletes = this.deletesIn(entriesOfBucket(bucket));
     step.count(deletes.length);
     step.commit(deletes, () => {

@@ -230,7 +230,7 @@ export class HintStore {
     const record = encodeHint(key, hint);
     const index = this.indexOf(target);
     const before = index.get(mapKey);
-    const refusal = this.refusalOf(target, before, record.length);
+    const refusal = this.hintRefusal(target, before, record.length);
     if (refusal !== undefined) return onDone(refusal);
     if (!this.parts.world.storage.claimRoom(record.length - (before?.bytes ?? -key.length))) return onDone("disk");
     const last = ++this.writes;
@@ -246,7 +246,7 @@ export class HintStore {
     });
   }
 
-  private refusalOf(target: NodeId, before: Hint | undefined, bytes: number): Refusal | undefined {
+  private hintRefusal(target: NodeId, before: Hint | undefined, bytes: number): Refusal | undefined {
     const { limits } = this.parts;
     const index = this.indexOf(target);
     if (index.hasExpired) return "age";

@@ -66,7 +66,7 @@ interface OwnProgress extends SyncedPeers {
 }
 
 /** How far this store has come in one change of the layout. */
-interface Change {
+interface LayoutProgress {
   /** The version of the new layout, or 0 if there is no change. */
   readonly version: number;
   /** Nothing from an earlier time is left in the partitions that this node gains. */
@@ -97,7 +97,7 @@ export class Readiness {
   private readonly granted: Uint8Array[];
   private durable: Uint8Array[];
   private readonly progress: Map<number, OwnProgress>[];
-  private change: Change;
+  private change: LayoutProgress;
   /** While true no partition becomes ready, because the store may still lose rows. */
   isBlocked = false;
   private cancelPersist: Cancel | undefined;
@@ -310,8 +310,8 @@ export class Readiness {
     }
   }
 
-  private staysReady(placement: number, partition: number, previous: Topology, before: Change): boolean {
-    const isCopiedIn = ({ copied }: Change) => hasBit(copied[placement] ?? NO_BYTES, partition);
+  private staysReady(placement: number, partition: number, previous: Topology, before: LayoutProgress): boolean {
+    const isCopiedIn = ({ copied }: LayoutProgress) => hasBit(copied[placement] ?? NO_BYTES, partition);
     const asked = this.owners.readOwnersOf(placement, partition);
     if (!asked.includes(this.owners.self)) return !this.isNewcomer(placement, partition) || isCopiedIn(this.change);
     if (this.areNewAsked && this.owners.isMoving(placement, partition)) return isCopiedIn(this.change);
@@ -406,7 +406,7 @@ export function mustBeReady(owners: ChangingOwners, placement: number, partition
   return topology.phase !== "write-new" && ownersIn(topology.old, placement, partition).includes(self);
 }
 
-function changeTo(version: number): Change {
+function changeTo(version: number): LayoutProgress {
   return { version, isEmptied: false, copied: [], durable: [] };
 }
 
@@ -441,7 +441,7 @@ export function lastReadyActorIn(storage: Pick<Storage, "durable">): Actor | und
 function readRecord(
   bytes: Uint8Array | undefined,
   actor: Actor | "any",
-): { granted: Uint8Array[]; change: Change } | undefined {
+): { granted: Uint8Array[]; change: LayoutProgress } | undefined {
   if (bytes === undefined) return undefined;
   const reader = new Reader(bytes);
   if (reader.u8() !== RECORD_FORMAT)

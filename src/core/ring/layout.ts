@@ -83,7 +83,7 @@ export function changeLayout(previous: Layout | undefined, spec: LayoutSpec): La
   const members = spec.members.map(({ id, rack, datacenter, capacity }) => ({ id, rack, datacenter, capacity }));
   members.sort((a, b) => compareText(a.id, b.id));
   const { placements } = spec;
-  const refusal = refusalOf(previous, { partitions: spec.partitions, members, placements });
+  const refusal = specRefusal(previous, { partitions: spec.partitions, members, placements });
   if (refusal !== undefined) return { refusal };
   const random = new SplitMix32(previous?.version ?? 0);
   const owners = placements.map(({ replication }, number) => {
@@ -207,7 +207,10 @@ function withPlacements(previous: readonly Placement[], wanted: readonly Placeme
   return [...previous, ...byText.values()];
 }
 
-function refusalOf(previous: Layout | undefined, { partitions, members, placements }: LayoutSpec): string | undefined {
+function specRefusal(
+  previous: Layout | undefined,
+  { partitions, members, placements }: LayoutSpec,
+): string | undefined {
   if (!Number.isInteger(Math.log2(partitions)) || partitions < 1 || partitions > PARTITIONS_MAX) {
     return `the number of partitions is a power of two up to ${PARTITIONS_MAX}, not ${partitions}`;
   }

@@ -8,7 +8,7 @@ import { Problem } from "../../api/problem.js";
 import { BEING_FOUNDED, type ClusterLogApi, type ProposalOutcome } from "../../core/cluster-log/log-api.js";
 import { nodesOf, type ProgressReports } from "../../core/cluster-log/next-command.js";
 import { nodeOfVoter } from "../../core/cluster-log/raft-types.js";
-import { type ClusterState, type Command, refusalOf } from "../../core/cluster-log/state.js";
+import { type ClusterState, type Command, commandRefusal } from "../../core/cluster-log/state.js";
 import type { NodeId } from "../../core/ports.js";
 import type { Edge } from "../edge/edge.js";
 import { tableCommandRefusal } from "../edge/table-buckets.js";
@@ -136,7 +136,7 @@ async function decideNow(
     const command = await choose(view);
     if (command === undefined || command instanceof Problem) return command ?? view;
     const refusal =
-      ("request" in call ? tableCommandRefusal(view.state, command) : undefined) ?? refusalOf(view.state, command);
+      ("request" in call ? tableCommandRefusal(view.state, command) : undefined) ?? commandRefusal(view.state, command);
     if (refusal !== undefined) return conflict(refusal);
     const late = call.callerWatch?.();
     if (late !== undefined) return late;

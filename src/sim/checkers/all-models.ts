@@ -5,7 +5,7 @@
 import type { Hedge } from "../../core/config/cluster.js";
 import type { Failure } from "../../core/coordinator/coordinator.js";
 import { addressOf } from "../cells.js";
-import type { Change, Script, UpdatedType } from "../script/script.js";
+import type { Script, UpdatedType, UpdateRequest } from "../script/script.js";
 import type { SimCluster } from "../sim-cluster.js";
 import { CounterModel } from "./counter-model.js";
 import { MapModel, PAIR } from "./map-model.js";
@@ -17,7 +17,7 @@ import { SiblingsModel } from "./siblings-model.js";
 export type Models = Readonly<Record<UpdatedType, Model>>;
 
 const LAST_CLIENT = -1;
-const LAST_CHANGES: Readonly<Record<UpdatedType, Pick<Change, "kind" | "by" | "add" | "fields">>> = {
+const LAST_CHANGES: Readonly<Record<UpdatedType, Pick<UpdateRequest, "kind" | "by" | "add" | "fields">>> = {
   siblings: { kind: "put" },
   counter: { kind: "add", by: 1 },
   set: { kind: "edit-set", add: ["last"] },
@@ -82,7 +82,7 @@ export class ModelledKeys {
   }
 
   /** A change that is valid whatever the key contains. */
-  private changeOf(key: number, type: UpdatedType): Change {
+  private changeOf(key: number, type: UpdatedType): UpdateRequest {
     const request = { client: LAST_CLIENT, node: 0, retries: 0, level: "ALL", deadlineMs: this.deadlineMs } as const;
     return { ...request, key, type, isAware: true, readRepair: true, ...LAST_CHANGES[type] };
   }

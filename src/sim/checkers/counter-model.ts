@@ -13,7 +13,7 @@
 
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
-import type { Change } from "../script/script.js";
+import type { UpdateRequest } from "../script/script.js";
 import type { Acknowledgement, Attempt, ClientOperation, Model, ModelWorld } from "./model.js";
 import { expectedOf, jsonValueOf, mustSee, Ticks } from "./model.js";
 import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
@@ -81,11 +81,11 @@ export class CounterModel implements Model {
     };
   }
 
-  change(asked: ClientOperation, change: Change): Attempt {
+  change(asked: ClientOperation, change: UpdateRequest): Attempt {
     return change.kind === "delete" ? this.delete(asked, change) : this.add(asked, change);
   }
 
-  private add(asked: ClientOperation, { by = 1, isNamed = false }: Change): Attempt {
+  private add(asked: ClientOperation, { by = 1, isNamed = false }: UpdateRequest): Attempt {
     const model = this.modelOf(asked.key);
     const tick = this.ticks.next();
     const earlier = isNamed ? model.named.get(asked.operationId) : undefined;
@@ -114,7 +114,7 @@ export class CounterModel implements Model {
     };
   }
 
-  private delete(asked: ClientOperation, { isAware }: Change): Attempt {
+  private delete(asked: ClientOperation, { isAware }: UpdateRequest): Attempt {
     const model = this.modelOf(asked.key);
     const session = isAware ? model.sessions.get(asked.client) : undefined;
     const takes = session === undefined ? this.metBy(model, asked.key, asked.firstParts) : [];

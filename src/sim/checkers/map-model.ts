@@ -11,7 +11,7 @@ import { isEmptyContext } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { Add, EditMap, EditSet } from "../../core/crdt/operation.js";
 import { utf8 } from "../../util/bytes.js";
-import type { Change, FieldEdit } from "../script/script.js";
+import type { FieldEdit, UpdateRequest } from "../script/script.js";
 import { CounterModel } from "./counter-model.js";
 import {
   type AddedValue,
@@ -108,7 +108,7 @@ export class MapModel implements Model {
     };
   }
 
-  change(asked: ClientOperation, change: Change): Attempt {
+  change(asked: ClientOperation, change: UpdateRequest): Attempt {
     const { fields, counters } = this.modelOf(asked.key);
     const edits = change.kind === "delete" ? undefined : (change.fields ?? []);
     const written = (edits ?? []).flatMap((edit) => writtenBy(edit, asked.operationId));
@@ -144,7 +144,7 @@ export class MapModel implements Model {
   /** Values of registers that a change certainly replaces, because the replica that makes it must have them. */
   private supersededBy(
     asked: ClientOperation,
-    { fields: edits = [], isNamed }: Change,
+    { fields: edits = [], isNamed }: UpdateRequest,
     fields: ObservedRemoveModel,
     seen: VisibleValues,
   ): AddedValue[] {
@@ -270,7 +270,7 @@ function takesAt({ kind, field, element }: FieldEdit, { place, value }: AddedVal
 }
 
 /** The change as the counter at this path sees it; empty if it does not concern the counter. */
-function counterChangesAt(place: string, model: CounterModel, asked: ClientOperation, change: Change) {
+function counterChangesAt(place: string, model: CounterModel, asked: ClientOperation, change: UpdateRequest) {
   const edit = change.fields?.find(({ kind, field }) => kind === "add" && field === place);
   const isReset =
     change.kind === "delete" || change.fields?.some(({ kind, field }) => kind === "remove" && isWithin(place, field));

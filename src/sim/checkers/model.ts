@@ -11,7 +11,7 @@
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { Op } from "../../core/crdt/operation.js";
-import type { Change } from "../script/script.js";
+import type { UpdateRequest } from "../script/script.js";
 import type { Check, Checks } from "./checks.js";
 import { heldByMore, ONE_OWNER, type OwnerCount, type Owners } from "./owners.js";
 
@@ -45,7 +45,7 @@ export interface Model {
    * before the answer.
    */
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void;
-  change(asked: ClientOperation, change: Change): Attempt;
+  change(asked: ClientOperation, change: UpdateRequest): Attempt;
 }
 
 /** What all models need. */
@@ -207,7 +207,7 @@ export class ObservedRemoveModel {
   /** Begins a change. `takes`: whether the change removes a value that it sees. */
   send(
     asked: ClientOperation,
-    { isAware, isNamed = false }: Change,
+    { isAware, isNamed = false }: UpdateRequest,
     brought: readonly Pick<AddedValue, "place" | "value">[],
     takes: Removing["takes"] | undefined,
   ): PendingChange {

@@ -216,7 +216,7 @@ export class Checker {
   }
 
   /**
-   * Records an acknowledged clear of one cell. `asked` is the opStart of its question to the owners, who may not trust a
+   * Records an acknowledged clear of one cell. `asked` is the start of its question to the owners, who may not trust a
    * stamp above `trustedUs`.
    */
   onCleared(opStart: OperationStart, stamp: Stamp, asked: OperationStart, trustedUs: number): void {

@@ -3,7 +3,7 @@
  * removal that had to see all adds of it. In all other cases both are allowed.
  */
 import type { View } from "../../core/crdt/lattice.js";
-import type { Change } from "../script/script.js";
+import type { UpdateRequest } from "../script/script.js";
 import type { Attempt, ClientOperation, Model, ModelWorld } from "./model.js";
 import { type AddedValue, expectedOf, jsonValueOf, ObservedRemoveModel } from "./model.js";
 
@@ -38,7 +38,7 @@ export class SetModel implements Model {
     };
   }
 
-  change(asked: ClientOperation, change: Change): Attempt {
+  change(asked: ClientOperation, change: UpdateRequest): Attempt {
     const model = this.modelOf(asked.key);
     const { add = [], remove = [] } = change;
     const written = add.map((value) => ({ place: HERE, value }));

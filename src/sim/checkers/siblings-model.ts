@@ -10,7 +10,7 @@
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { utf8 } from "../../util/bytes.js";
-import type { Change } from "../script/script.js";
+import type { UpdateRequest } from "../script/script.js";
 import type { Acknowledgement, Attempt, ClientOperation, Known, Model, ModelWorld } from "./model.js";
 import { expectedOf, mustSee, Ticks } from "./model.js";
 import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
@@ -88,7 +88,7 @@ export class SiblingsModel implements Model {
     };
   }
 
-  change(asked: ClientOperation, change: Change): Attempt {
+  change(asked: ClientOperation, change: UpdateRequest): Attempt {
     const model = this.modelOf(asked.key);
     const session = change.isAware ? model.sessions.get(asked.client) : undefined;
     const { context, seen } = session ?? { context: EMPTY_CONTEXT, seen: new Map<Value, Shown>() };
@@ -175,7 +175,7 @@ export class SiblingsModel implements Model {
   }
 
   /** The value that a write sets. All tries of a write with an id are one value. */
-  private valueOf(model: KeyModel, { name, operationId }: ClientOperation, { isNamed = false }: Change): Value {
+  private valueOf(model: KeyModel, { name, operationId }: ClientOperation, { isNamed = false }: UpdateRequest): Value {
     const text = `value ${isNamed ? operationId : name}`;
     const value = model.values.get(text) ?? this.newValue(model, text, isNamed);
     value.tries++;

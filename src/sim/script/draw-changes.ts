@@ -9,7 +9,7 @@
 import type { Level } from "../../core/config/limits.js";
 import { below, between, fraction, happens, pick, type Random } from "../../util/seeded-random.js";
 import { COUNTERS, PAIR, REGISTERS, REMOVABLE, SETS } from "../checkers/map-model.js";
-import type { Change, FieldEdit, Shape, Step, UpdatedType } from "./script.js";
+import type { FieldEdit, ScriptStep, Shape, UpdatedType, UpdateRequest } from "./script.js";
 import { collectsWithinSeconds, forgettingIds } from "./short-limits.js";
 
 const UPDATES_CHANCE = 0.4;
@@ -41,14 +41,14 @@ interface Mix {
 }
 
 export interface DrawnChanges {
-  readonly steps: readonly Step[];
+  readonly steps: readonly ScriptStep[];
   readonly shape: Shape;
 }
 
 export function drawChanges(
   random: Random,
   shape: Shape,
-  operations: readonly Step[],
+  operations: readonly ScriptStep[],
   durationMs: number,
 ): DrawnChanges {
   const types = drawTypes(random);
@@ -63,7 +63,7 @@ export function drawChanges(
     retries: pick(random, [0, 0, 2]),
   };
   const gapMs = Math.max(pick(random, [40, 100]), durationMs / (types.includes("map") ? EDITS_MAX : CHANGES_MAX));
-  const steps: Step[] = [];
+  const steps: ScriptStep[] = [];
   for (let atMs = 0; atMs < durationMs; atMs += 2 * gapMs * fraction(random)) {
     // Several changes at the same moment may each see only some of the others.
     for (let count = happens(random, 0.1) ? 4 : 1; count > 0; count--)
@@ -88,7 +88,7 @@ export function withIds(random: Random, { steps, shape }: DrawnChanges, swarm: r
   return { steps: namedSteps, shape: mayForgetIds ? forgettingIds(random, shape) : shape };
 }
 
-function named(step: Step): Step {
+function named(step: ScriptStep): ScriptStep {
   if (!("change" in step.deed) || !isNameable(step.deed.change)) return step;
   return { ...step, deed: { change: { ...step.deed.change, isNamed: true, retries: NAMED_RETRIES } } };
 }
@@ -97,7 +97,7 @@ function named(step: Step): Step {
  * Whether a change may get an id. Two removals of a counter under one id look like one to the model, so removals get no
  * ids.
  */
-function isNameable({ kind, fields = [] }: Change): boolean {
+function isNameable({ kind, fields = [] }: UpdateRequest): boolean {
   if (kind === "edit-map") return fields.every(({ kind }) => kind !== "remove");
   return kind === "add" || kind === "put" || kind === "edit-set";
 }
@@ -110,7 +110,7 @@ export function withCoalescing(random: Random, { steps, shape }: DrawnChanges): 
 /** Lets some siblings expire, in some runs. */
 export function withExpiry(random: Random, { steps, shape }: DrawnChanges): DrawnChanges {
   const share = pick(random, [0, 0, 0.3]);
-  const expiring = (step: Step): Step => {
+  const expiring = (step: ScriptStep): ScriptStep => {
     if (!("change" in step.deed) || step.deed.change.kind !== "put") return step;
     return { ...step, deed: { change: { ...step.deed.change, ttlMs: between(random, 100, TTL_MS_MAX) } } };
   };
@@ -118,13 +118,13 @@ export function withExpiry(random: Random, { steps, shape }: DrawnChanges): Draw
 }
 
 /** The levels that the run's registers are written at. */
-function levelsOf(operations: readonly Step[]): readonly Level[] {
+function levelsOf(operations: readonly ScriptStep[]): readonly Level[] {
   const levels = new Set<Level>();
   for (const { deed } of operations) if ("operation" in deed) levels.add(deed.operation.level);
   return levels.size === 0 ? ["QUORUM"] : [...levels];
 }
 
-function drawChange(random: Random, { nodes }: Shape, mix: Mix): Change {
+function drawChange(random: Random, { nodes }: Shape, mix: Mix): UpdateRequest {
   const type = pick(random, mix.types);
   const isRead = happens(random, mix.readShare);
   const number = below(random, mix.keys);
@@ -154,7 +154,7 @@ function isDeleted(type: UpdatedType, number: number): boolean {
   return type !== "counter" || number % 3 === 2;
 }
 
-type Edit = Pick<Change, "kind" | "by" | "add" | "remove" | "fields">;
+type Edit = Pick<UpdateRequest, "kind" | "by" | "add" | "remove" | "fields">;
 
 function drawEdit(random: Random, type: UpdatedType, number: number): Edit {
   if (type === "map") return { kind: "edit-map", fields: drawFields(random) };

@@ -5,7 +5,7 @@
  */
 import { below, between, fraction, happens, pick, type Random, shuffled } from "../../util/seeded-random.js";
 import { CALM, type NetworkConditions } from "../transport.js";
-import type { Fault, Shape, Step } from "./script.js";
+import type { Fault, ScriptStep, Shape } from "./script.js";
 import { collectsWithinSeconds } from "./short-limits.js";
 
 /** Links that are cut: from each node in `from` to each node in `to`. */
@@ -139,7 +139,7 @@ export function drawFaults(
   shape: Shape,
   durationMs: number,
   chance: number,
-): { swarm: string[]; faults: Step[] } {
+): { swarm: string[]; faults: ScriptStep[] } {
   const drawn = KINDS.filter(([name]) => happens(random, chance) && isPossible(name, shape));
   // A store that lost rows and another with damaged rows may be the only owners of a row, so a run has only one of
   // the two.
@@ -150,7 +150,7 @@ export function drawFaults(
   return { swarm: enabled.map(([name]) => name), faults };
 }
 
-export function stepsOf(faults: readonly FaultAt[], drawnFor: string): Step[] {
+export function stepsOf(faults: readonly FaultAt[], drawnFor: string): ScriptStep[] {
   return faults.map(({ atMs, ...fault }) => ({ atMs, deed: { fault: fault as Fault, drawnFor } }));
 }
 

@@ -9,7 +9,7 @@ import type { Level } from "../../core/config/limits.js";
 import { replicationText } from "../../core/ring/ring.js";
 import { between, happens, pick, type Random, shuffled } from "../../util/seeded-random.js";
 import { DEAD_MEMBER, nodesOf, ROTTEN_KEYS, SECOND_MS } from "./draw-faults.js";
-import type { Script, Shape, Step } from "./script.js";
+import type { Script, ScriptStep, Shape } from "./script.js";
 
 export const LAYOUT_SEEDS_FROM = 1_000_000;
 
@@ -31,7 +31,7 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
     !script.swarm.includes("damage") && happens(random, DEAD_CHANCE) && !script.swarm.includes(ROTTEN_KEYS);
   const gapMs = pick(random, [1, 3, 8]) * SECOND_MS;
   const cancelChance = pick(random, [0, 0.2, 0.5]);
-  const orders: Step[] = [];
+  const orders: ScriptStep[] = [];
   for (let atMs = between(random, 0, gapMs); atMs < durationMs; atMs += between(random, 0, 2 * gapMs)) {
     const replication = changesReplication ? drawReplication(random, shape) : shape.replication;
     const members = enoughOf(random, shuffled(random, nodesOf(shape.nodes)), { ...shape, replication });
@@ -59,10 +59,13 @@ export function withLayoutChanges(random: Random, script: Script, durationMs: nu
 }
 
 /** Draws the operator's second tries. Each comes soon after another order, when that may just have taken effect. */
-function drawSecondTries(random: Random, orders: readonly Step[], durationMs: number): Step[] {
+function drawSecondTries(random: Random, orders: readonly ScriptStep[], durationMs: number): ScriptStep[] {
   return orders
     .map(
-      ({ atMs }): Step => ({ atMs: atMs + between(random, 0, 3 * SECOND_MS), deed: { layout: { kind: "add-again" } } }),
+      ({ atMs }): ScriptStep => ({
+        atMs: atMs + between(random, 0, 3 * SECOND_MS),
+        deed: { layout: { kind: "add-again" } },
+      }),
     )
     .filter(({ atMs }) => atMs < durationMs);
 }
@@ -99,7 +102,7 @@ function areEnough(nodes: readonly number[], replication: Replication, datacente
  * The step without a level that is a count. Such a level means something else for each replication, and the checkers
  * know one replication only.
  */
-function withoutCount(step: Step): Step {
+function withoutCount(step: ScriptStep): ScriptStep {
   const plain = <ClientOperation extends { level: Level }>(asked: ClientOperation) =>
     typeof asked.level === "number" ? { ...asked, level: "QUORUM" as const } : asked;
   const { deed } = step;

@@ -6,7 +6,7 @@
  */
 import { below, happens, type Random } from "../../util/seeded-random.js";
 import { LOSING_KINDS, ROTTEN_KEYS, repeatedly, SECOND_MS, stepsOf } from "./draw-faults.js";
-import type { Shape, Step } from "./script.js";
+import type { ScriptStep, Shape } from "./script.js";
 
 /** The chance of rotten keys, in runs where they are possible. */
 const KEYS_CHANCE = 0.5;
@@ -15,7 +15,7 @@ const SCRUB_MS = 1000;
 
 export interface DrawnFaults {
   readonly swarm: readonly string[];
-  readonly faults: readonly Step[];
+  readonly faults: readonly ScriptStep[];
 }
 
 /** Flips bits of keys at one node, in runs whose other nodes lose no data. */

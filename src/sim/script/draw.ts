@@ -28,7 +28,7 @@ import { withIndex } from "./draw-indexes.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
-import type { NodeTime, Operation, RangeReading, Request, Script, Shape, Step } from "./script.js";
+import type { NodeTime, Operation, RangeReading, Request, Script, ScriptStep, Shape } from "./script.js";
 import { collectsWithinSeconds, forgetsWithin, withShortLimits } from "./short-limits.js";
 
 const HOUR_MS = 3600 * SECOND_MS;
@@ -150,7 +150,7 @@ const SMALL_HINT_BOUNDS: readonly Partial<Limits>[] = [
   { hintAgeMsMax: 2000 },
 ];
 
-function drawOperations(random: Random, shape: Shape, durationMs: number, hasBursts: boolean): Step[] {
+function drawOperations(random: Random, shape: Shape, durationMs: number, hasBursts: boolean): ScriptStep[] {
   // A long run has about as many operations as a short one.
   const gapMs = pick(random, [20, 60, 200]) * Math.max(1, durationMs / USUAL_MS);
   const mix: Mix = {
@@ -162,7 +162,7 @@ function drawOperations(random: Random, shape: Shape, durationMs: number, hasBur
     carefulShare: pick(random, [0, 0.5, 1]),
     retries: pick(random, [0, 0, 1, 3]),
   };
-  const operations: Step[] = [];
+  const operations: ScriptStep[] = [];
   for (let atMs = 0; atMs < durationMs; atMs += 2 * gapMs * fraction(random)) {
     const isBurst = hasBursts && happens(random, 0.005);
     for (let count = isBurst ? pick(random, [50, 200, 400]) : 1; count > 0; count--) {
@@ -245,7 +245,7 @@ function withDatacenters(random: Random, shape: Shape): Shape {
 }
 
 /** Cuts one datacenter off from the others for a while, or only what it sends. */
-function drawDatacenterCuts(random: Random, shape: Shape, durationMs: number, chance: number): Step[] {
+function drawDatacenterCuts(random: Random, shape: Shape, durationMs: number, chance: number): ScriptStep[] {
   const { datacenters, nodes } = shape;
   if (datacenters === 1 || !happens(random, chance)) return [];
   const draw = repeatedly(6 * SECOND_MS, (_random, _shape, atMs): FaultAt[] => {
@@ -298,7 +298,7 @@ const COUNTER_CELLS = 12;
 const COUNTER_PAGES: readonly number[] = [1, 3, 8];
 
 /** In some runs, clients use cells of a few rows in place of other registers, and some of their reads are ranges. */
-function withRows(random: Random, operations: readonly Step[]): readonly Step[] {
+function withRows(random: Random, operations: readonly ScriptStep[]): readonly ScriptStep[] {
   if (!happens(random, ROWS_CHANCE)) return operations;
   const cells = pick(random, CELLS);
   const rangeShare = pick(random, [0.4, 0.7]);
@@ -322,7 +322,7 @@ function withRows(random: Random, operations: readonly Step[]): readonly Step[] 
 function withCounterCells(random: Random, { steps, shape }: DrawnChanges): DrawnChanges {
   if (!happens(random, COUNTER_ROWS_CHANCE)) return { steps, shape };
   const rangeShare = pick(random, [0.4, 0.7]);
-  const inRow = (step: Step): Step => {
+  const inRow = (step: ScriptStep): ScriptStep => {
     if (!("change" in step.deed) || step.deed.change.type !== "counter") return step;
     const { change } = step.deed;
     const key = counterCellOf(change.key - FIRST_KEY.counter);
@@ -337,7 +337,7 @@ function withCounterCells(random: Random, { steps, shape }: DrawnChanges): Drawn
 const REVERSE_RANGES_CHANCE = 0.3;
 
 /** In some runs, many ranges begin with their last cell. */
-function withReverseRanges(random: Random, steps: Step[]): Step[] {
+function withReverseRanges(random: Random, steps: ScriptStep[]): ScriptStep[] {
   if (!happens(random, REVERSE_RANGES_CHANCE)) return steps;
   const share = pick(random, [0.5, 0.9]);
   return steps.map((step) => {
@@ -349,7 +349,7 @@ function withReverseRanges(random: Random, steps: Step[]): Step[] {
 const CLEARS_CHANCE = 0.6;
 
 /** In some runs with rows, some writes of cells are clears of ranges. */
-function withClears(random: Random, steps: Step[]): Step[] {
+function withClears(random: Random, steps: ScriptStep[]): ScriptStep[] {
   if (!happens(random, CLEARS_CHANCE)) return steps;
   // Where clears are rare, their marks are collected while the clients work.
   const share = pick(random, [0.02, 0.1, 0.3]);

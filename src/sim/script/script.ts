@@ -168,7 +168,7 @@ export const UPDATED_TYPES = ["siblings", "counter", "set", "map"] as const;
 export type UpdatedType = (typeof UPDATED_TYPES)[number];
 
 /** A request for a key of an updated type. */
-export interface Change extends Request {
+export interface UpdateRequest extends Request {
   readonly type: UpdatedType;
   readonly kind: "read" | "put" | "delete" | "add" | "edit-set" | "edit-map";
   /** The time after which the value of a put of siblings expires. */
@@ -199,13 +199,13 @@ export interface FieldEdit {
  * What happens at a time, in milliseconds after the start of the cluster. `drawnFor`: the kind in draw-faults.ts that
  * a fault belongs to.
  */
-export interface Step {
+export interface ScriptStep {
   readonly atMs: number;
   readonly deed:
     | { readonly operation: Operation }
     | { readonly range: RangeReading }
     | { readonly clear: Clearing }
-    | { readonly change: Change }
+    | { readonly change: UpdateRequest }
     | { readonly layout: LayoutOrder }
     | { readonly fault: Fault; readonly drawnFor: string };
 }
@@ -217,7 +217,7 @@ export interface Script {
   /** The enabled kinds of faults. */
   readonly swarm: readonly string[];
   /** Ordered by time. */
-  readonly steps: readonly Step[];
+  readonly steps: readonly ScriptStep[];
 }
 
 /** The fault as a line of the trace. */

@@ -21,7 +21,7 @@ export const HISTOGRAM_ERROR: number = 2 ** (0.5 / BUCKETS_PER_DOUBLING);
 export type Counts = ReadonlyArray<readonly [bucket: number, count: number]>;
 
 /** A point of the distribution: `shareAbove` of all durations are longer than `ms`. */
-interface Step {
+interface TailPoint {
   readonly ms: number;
   readonly shareAbove: number;
 }
@@ -74,7 +74,7 @@ export class Histogram {
   }
 
   /** The distribution, from short to long durations. */
-  steps(): Step[] {
+  steps(): TailPoint[] {
     let above = this.total;
     return this.toCounts().map(([bucket, count]) => {
       above -= count;

@@ -16,7 +16,7 @@ import { type Models, modelsOf } from "../../../src/sim/checkers/all-models.js";
 import { Checks } from "../../../src/sim/checkers/checks.js";
 import type { Attempt, ClientOperation, Model } from "../../../src/sim/checkers/model.js";
 import type { Owners } from "../../../src/sim/checkers/owners.js";
-import type { Change } from "../../../src/sim/script/script.js";
+import type { UpdateRequest } from "../../../src/sim/script/script.js";
 import { below, between, fraction, happens, pick, type Random } from "../../../src/util/seeded-random.js";
 import { neededOf } from "./availability.js";
 import { clientDoor } from "./client-door.js";
@@ -168,7 +168,7 @@ export class MintedLoad {
     this.onAnswer(key, wish, attempt, answer);
   }
 
-  private changeOf({ number, random }: Client, { number: key, type, kind }: MintedKey, level: Level): Change {
+  private changeOf({ number, random }: Client, { number: key, type, kind }: MintedKey, level: Level): UpdateRequest {
     const request = {
       client: number,
       node: 0,

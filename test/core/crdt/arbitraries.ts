@@ -11,7 +11,7 @@ import {
   joinContexts,
 } from "../../../src/core/crdt/causal-context.js";
 import type { Lattice } from "../../../src/core/crdt/lattice.js";
-import type { Change, Op } from "../../../src/core/crdt/operation.js";
+import type { Op, StampedChange } from "../../../src/core/crdt/operation.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 
 /** The random cases of each property: all of them in a full run, fewer when somebody waits. Each run draws new ones. */
@@ -34,7 +34,7 @@ export const context: fc.Arbitrary<Context> = fc
 
 export const at = (timeUs: number, actor = 1n): Stamp => ({ timeUs, actor });
 
-export function changeOf(op: Op, stamp: Stamp, context: Context = EMPTY_CONTEXT): Change {
+export function changeOf(op: Op, stamp: Stamp, context: Context = EMPTY_CONTEXT): StampedChange {
   return { op, stamp, context };
 }
 

@@ -4,7 +4,7 @@
  * The model never forgets anything. An item is gone once a change has removed it
  * whose client had seen it, whether or not the owner of that change had it.
  */
-import type { Change } from "../../../src/core/crdt/operation.js";
+import type { StampedChange } from "../../../src/core/crdt/operation.js";
 
 export interface Facts<Brought> {
   readonly brought: ReadonlyMap<string, Brought>;
@@ -16,7 +16,7 @@ export const NO_FACTS: Facts<never> = { brought: new Map<string, never>(), gone:
 const pad = (value: number | bigint) => String(value).padStart(6, "0");
 
 /** Such texts are in the order of their stamps. */
-export const dotOf = ({ stamp: { timeUs, actor } }: Change) => `${pad(timeUs)} ${pad(actor)}`;
+export const dotOf = ({ stamp: { timeUs, actor } }: StampedChange) => `${pad(timeUs)} ${pad(actor)}`;
 
 export function joinFacts<Brought>(a: Facts<Brought>, b: Facts<Brought>): Facts<Brought> {
   return { brought: new Map([...a.brought, ...b.brought]), gone: new Set([...a.gone, ...b.gone]) };

@@ -12,7 +12,7 @@ import fc from "fast-check";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { type Context, EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import type { Lattice } from "../../../src/core/crdt/lattice.js";
-import type { Change, ChangeId, Op } from "../../../src/core/crdt/operation.js";
+import type { ChangeId, Op, StampedChange } from "../../../src/core/crdt/operation.js";
 import type { Actor, Stamp } from "../../../src/core/crdt/stamp.js";
 import { equalBytes, NO_BYTES } from "../../../src/util/bytes.js";
 import { below, happens, pick, type Random, SeededRandom, shuffled } from "../../../src/util/seeded-random.js";
@@ -24,9 +24,9 @@ export interface Oracle<State, Facts> {
   readonly nothing: Facts;
   join(a: Facts, b: Facts): Facts;
   /** The facts of a replica after `change`. `seen` is what the client has seen; undefined: it sent no context. */
-  change(facts: Facts, change: Change, seen: Facts | undefined): Facts;
+  change(facts: Facts, change: StampedChange, seen: Facts | undefined): Facts;
   /** What the client has seen after its change led to `after`. */
-  seenBy(after: Facts, change: Change, seen: Facts | undefined): Facts;
+  seenBy(after: Facts, change: StampedChange, seen: Facts | undefined): Facts;
   /** Fails unless `state` shows exactly the same as the facts. */
   check(state: State, facts: Facts): void;
 }

@@ -7,7 +7,7 @@ import { contextUpTo, EMPTY_CONTEXT } from "../../../src/core/crdt/causal-contex
 import { counter } from "../../../src/core/crdt/counter.js";
 import { type LatticeWithIds, withIds } from "../../../src/core/crdt/idempotency.js";
 import { map } from "../../../src/core/crdt/map.js";
-import type { Change, ChangeId, EditMap, Op } from "../../../src/core/crdt/operation.js";
+import type { ChangeId, EditMap, Op, StampedChange } from "../../../src/core/crdt/operation.js";
 import { register } from "../../../src/core/crdt/register.js";
 import { set } from "../../../src/core/crdt/set.js";
 import { siblings } from "../../../src/core/crdt/siblings.js";
@@ -289,13 +289,13 @@ lawsHold(sets, someEdit);
 lawsHold(maps, someFields);
 lawsHold(registers, (random) => (happens(random, 0.15) ? DELETE : put(`v${below(random, 4)}`)));
 
-const changeOf = (op: Op, stamp: Stamp, name?: string): Change => ({
+const changeOf = (op: Op, stamp: Stamp, name?: string): StampedChange => ({
   op,
   stamp,
   context: EMPTY_CONTEXT,
   id: name === undefined ? undefined : idOf(name, op),
 });
-const refusalOf = (state: Counters, change: Change, keptIdsMax = DEFAULT_LIMITS.keptIdsMax) =>
+const refusalOf = (state: Counters, change: StampedChange, keptIdsMax = DEFAULT_LIMITS.keptIdsMax) =>
   counters.refusal(state, change, { ...DEFAULT_LIMITS, keptIdsMax })?.kind;
 
 interface Sequence {
@@ -304,7 +304,10 @@ interface Sequence {
   readonly shown: string;
 }
 
-const withActor = (change: Change, actor: bigint): Change => ({ ...change, stamp: { ...change.stamp, actor } });
+const withActor = (change: StampedChange, actor: bigint): StampedChange => ({
+  ...change,
+  stamp: { ...change.stamp, actor },
+});
 
 function jsonOf(lattice: LatticeWithIds<unknown>, state: unknown): string | undefined {
   const [content] = lattice.view(state, 0).contents;
@@ -367,7 +370,7 @@ test("changes with ids that two owners applied in opposite orders do not remove 
   ] as const;
   for (const { lattice, ops, shown } of sequences as readonly Sequence[]) {
     const [a, b] = ops as [Op, Op];
-    const made = (actor: bigint, first: Change, second: Change) =>
+    const made = (actor: bigint, first: StampedChange, second: StampedChange) =>
       [first, second].reduce<unknown>(
         (state, change) => lattice.mutate(state, withActor(change, actor)),
         lattice.bottom,

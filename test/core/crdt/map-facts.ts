@@ -1,7 +1,7 @@
 /**
  * A slow and obvious model of a map: every change of every field, by its path, and what of it is gone.
  */
-import type { Change, EditMap } from "../../../src/core/crdt/operation.js";
+import type { EditMap, StampedChange } from "../../../src/core/crdt/operation.js";
 import { dotOf, type Facts, joinFacts, leftOf, NO_FACTS, without } from "./dot-facts.js";
 
 interface What {
@@ -18,7 +18,7 @@ type FieldFacts = Facts<Brought>;
 const isWithin = (path: readonly string[], { path: other }: What) => path.every((name, depth) => other[depth] === name);
 const isField = (path: readonly string[], what: What) => what.path.length === path.length && isWithin(path, what);
 
-export function changeFields(facts: FieldFacts, change: Change, seen: FieldFacts | undefined): FieldFacts {
+export function changeFields(facts: FieldFacts, change: StampedChange, seen: FieldFacts | undefined): FieldFacts {
   if (change.op.kind === "edit-map") return edited(facts, facts, change, change.op, seen ?? facts, []);
   return deleted(facts, seen ?? facts);
 }
@@ -43,7 +43,7 @@ function deleted(facts: FieldFacts, seen: FieldFacts): FieldFacts {
 function edited(
   facts: FieldFacts,
   before: FieldFacts,
-  change: Change,
+  change: StampedChange,
   edit: EditMap,
   seen: FieldFacts,
   at: readonly string[],
@@ -76,7 +76,7 @@ function edited(
   return after;
 }
 
-export function seenOfFields(after: FieldFacts, { op }: Change, seen: FieldFacts = NO_FACTS): FieldFacts {
+export function seenOfFields(after: FieldFacts, { op }: StampedChange, seen: FieldFacts = NO_FACTS): FieldFacts {
   if (op.kind === "edit-map") return joinFacts(after, seen);
   return leftOf(after).every(([dot, { kind }]) => kind !== "counter" && seen.brought.has(dot))
     ? joinFacts(after, seen)

@@ -3,7 +3,7 @@
  * applied. Each application is a copy, with a stamp of its own.
  */
 
-import { BODY_BYTES, type Change, type ChangeId, type Op } from "../../../src/core/crdt/operation.js";
+import { BODY_BYTES, type ChangeId, type Op, type StampedChange } from "../../../src/core/crdt/operation.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { hash128 } from "../../../src/util/hash.js";
@@ -24,7 +24,7 @@ export function idOf(name: string, op: Op): ChangeId {
 export const nameOf = ({ timeUs, actor }: Stamp) =>
   `${String(timeUs).padStart(6, "0")} ${String(actor).padStart(2, "0")}`;
 
-export function changeName({ id, stamp }: Change): string {
+export function changeName({ id, stamp }: StampedChange): string {
   return id === undefined
     ? nameOf(stamp)
     : `${Buffer.from(id.id).toString("hex")} ${Buffer.from(id.body).toString("hex")}`;

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { withIds } from "../../../src/core/crdt/idempotency.js";
 import type { GrowthLimits, Lattice, SetOrMap } from "../../../src/core/crdt/lattice.js";
 import { map, packedMap } from "../../../src/core/crdt/map.js";
-import type { Change } from "../../../src/core/crdt/operation.js";
+import type { StampedChange } from "../../../src/core/crdt/operation.js";
 import { StateInBytes } from "../../../src/core/crdt/partial-decoding.js";
 import { packedRedis } from "../../../src/core/crdt/redis-packed.js";
 import { packedSet } from "../../../src/core/crdt/set.js";
@@ -21,7 +21,7 @@ export function alwaysPacked<State>(lattice: Lattice<State>): Lattice<unknown> {
 export function checkChangeInBytes<State>(
   lattice: Lattice<State>,
   before: State,
-  change: Change,
+  change: StampedChange,
   limits: GrowthLimits,
 ): void {
   const packed = alwaysPacked(lattice);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
-import { busy, done, idle, type Job, type Step } from "../../../src/core/jobs/job.js";
+import { busy, done, idle, type Job, type JobStep } from "../../../src/core/jobs/job.js";
 import { JobRunner } from "../../../src/core/jobs/runner.js";
 import { StorageDamage, type StorageError } from "../../../src/core/ports.js";
 import { SimClock } from "../../../src/sim/clock.js";
@@ -32,9 +32,9 @@ class BusyNode {
     return this.clock.nowMs() + this.workedMs;
   }
 
-  start(work: (step: Step) => void, settings: Partial<Job> = {}) {
-    const steps: Step[] = [];
-    const step = (each: Step) => {
+  start(work: (step: JobStep) => void, settings: Partial<Job> = {}) {
+    const steps: JobStep[] = [];
+    const step = (each: JobStep) => {
       steps.push(each);
       work(each);
     };
@@ -44,8 +44,8 @@ class BusyNode {
   }
 
   /** Starts a job that never ends, and returns its steps. */
-  endless(priority: Job["priority"], workMs: number, pauseMs = 0): readonly Step[] {
-    const work = (step: Step) => {
+  endless(priority: Job["priority"], workMs: number, pauseMs = 0): readonly JobStep[] {
+    const work = (step: JobStep) => {
       this.workedMs += workMs;
       step.end(busy(pauseMs));
     };
@@ -100,7 +100,7 @@ test("an urgent job does not rest, and lets others run", () => {
 test("the status has the present pass and the last complete one", () => {
   const node = new BusyNode();
   const outcomes = [busy(100), done(100), busy(100), idle()];
-  const work = (step: Step) => {
+  const work = (step: JobStep) => {
     step.count(7);
     step.end(outcomes.shift() ?? assert.fail());
   };

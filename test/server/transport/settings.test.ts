@@ -166,14 +166,14 @@ describe("what a node knows of its peers' settings", () => {
       known.learn(self === "n1" ? "n3" : "n1", settingsIn(self === "n1" ? "" : CARTS));
       known.learn("n2", settingsIn(CARTS));
       const refusal = "n3 does not know the bucket carts yet: give it the same cluster.yaml and restart it";
-      assert.equal(known.refusalOf("carts", everybody), refusal);
-      assert.equal(known.refusalOf("users", everybody), undefined);
+      assert.equal(known.unknownBucketRefusal("carts", everybody), refusal);
+      assert.equal(known.unknownBucketRefusal("users", everybody), undefined);
       // A node that is down needs not know it; n3 itself cannot tell who else runs.
-      assert.equal(known.refusalOf("carts", () => false) === undefined, self === "n1");
+      assert.equal(known.unknownBucketRefusal("carts", () => false) === undefined, self === "n1");
       if (self === "n1") known.learn("n3", settingsIn(CARTS));
       else known.learn("n1", settingsIn(""));
       known.learn("n2", undefined);
-      assert.equal(known.refusalOf("carts", everybody), undefined);
+      assert.equal(known.unknownBucketRefusal("carts", everybody), undefined);
     }
   });
 

@@ -23,9 +23,9 @@ import { DURABILITY_MUTANTS, MERGE_MUTANTS, STAMP_MUTANTS, VOTE_MUTANTS } from "
 import { SLOW_MUTANTS } from "./slow-mutants.js";
 import { SQLITE_MUTANTS } from "./sqlite-mutants.js";
 import { TABLE_MUTANTS } from "./table-mutants.js";
+import { TICKET_MUTANTS } from "./ticket-mutants.js";
 import { HINT_MUTANTS, REAPER_MUTANTS } from "./tombstone-mutants.js";
 import { DIRECTED_TRANSACTION_MUTANTS, TRANSACTION_MUTANTS } from "./transaction-mutants.js";
-import { TICKET_MUTANTS } from "./ticket-mutants.js";
 import { LATTICE_MUTANTS, MINTING_MUTANTS } from "./update-mutants.js";
 import { VALIDATION_MUTANTS } from "./validation-mutants.js";
 

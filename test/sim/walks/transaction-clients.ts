@@ -4,6 +4,7 @@
  */
 
 import { writeAgreed } from "../../../src/core/agreement/agreement.js";
+import { Tickets } from "../../../src/core/agreement/tickets/tickets.js";
 import { versionIn } from "../../../src/core/agreement/transactions/own-rows.js";
 import { versionOf } from "../../../src/core/agreement/transactions/read-together.js";
 import type {
@@ -12,7 +13,6 @@ import type {
   TransactOutcome,
 } from "../../../src/core/agreement/transactions/transaction-api.js";
 import { Transactions } from "../../../src/core/agreement/transactions/transactions.js";
-import { Tickets } from "../../../src/core/agreement/tickets/tickets.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../src/core/crdt/causal-context.js";
 import { BODY_BYTES, ID_BYTES } from "../../../src/core/crdt/operation.js";
 import type { Stamp } from "../../../src/core/crdt/stamp.js";

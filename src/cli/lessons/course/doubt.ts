@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { list, ms } from "../../../util/words.js";
 import { type Lab, SILENCE_MS } from "../lab.js";
-import type { Lesson, Step } from "../lesson.js";
+import type { Lesson, LessonStep } from "../lesson.js";
 import { tracePictureOf } from "../requests.js";
 import type { Mark } from "../shown.js";
 
@@ -88,7 +88,7 @@ export const DOUBT: Lesson = {
   },
 };
 
-function pauseBriefly(lab: Lab, doubted: string): Step {
+function pauseBriefly(lab: Lab, doubted: string): LessonStep {
   return {
     title: `Pause ${doubted} for a moment`,
     text: `Its process stands still for ${NAP_MS} ms, as in a long garbage collection. It answers nothing in that time.`,

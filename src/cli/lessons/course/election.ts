@@ -5,7 +5,7 @@ import type { ClusterLogReport } from "../../../api/reports/layout-reports.js";
 import type { ClusterStatus } from "../../../api/reports/reports.js";
 import { list, ms } from "../../../util/words.js";
 import type { Lab } from "../lab.js";
-import type { Lesson, Step } from "../lesson.js";
+import type { Lesson, LessonStep } from "../lesson.js";
 import { tracePictureOf } from "../requests.js";
 import type { Mark } from "../shown.js";
 
@@ -92,7 +92,7 @@ export const ELECTION: Lesson = {
   },
 };
 
-function split(lab: Lab): Step {
+function split(lab: Lab): LessonStep {
   return {
     title: "Split the cluster",
     text: "The leader and one more node are cut off from the other three.",

@@ -4,7 +4,7 @@
 
 import { list } from "../../../util/words.js";
 import type { Lab } from "../lab.js";
-import { expect, type Lesson, type Step } from "../lesson.js";
+import { expect, type Lesson, type LessonStep } from "../lesson.js";
 import { pathOf, tracePictureOf } from "../requests.js";
 
 const GUESTS = 40;
@@ -100,7 +100,7 @@ export const HINTS: Lesson = {
   },
 };
 
-function askReturned(lab: Lab, key: string, owners: readonly string[], gone: string): Step {
+function askReturned(lab: Lab, key: string, owners: readonly string[], gone: string): LessonStep {
   return {
     title: "Ask the one that was away",
     text: `A read at \`ONE\` through ${gone}: it answers from its own disk, and asks nobody.`,

@@ -5,7 +5,7 @@
 import { list, ms } from "../../../util/words.js";
 import { measureFreshness } from "../experiments.js";
 import type { Lab } from "../lab.js";
-import { expect, type Lesson, type Step } from "../lesson.js";
+import { expect, type Lesson, type LessonStep } from "../lesson.js";
 import { tracePictureOf } from "../requests.js";
 
 export const QUORUMS: Lesson = {
@@ -100,7 +100,7 @@ export const QUORUMS: Lesson = {
   },
 };
 
-function countStaleReads(lab: Lab): Step {
+function countStaleReads(lab: Lab): LessonStep {
   return {
     title: "Count the stale reads",
     text: "The network partition is healed, and each message between nodes now takes 5 ms. At each consistency level you write a hundred keys, and read each at once through another node.",

@@ -126,7 +126,11 @@ export class RequestTicket {
     return this.tickets.keeperOf(this.names, this.order.keepers);
   }
 
-  private wait(terms: Pick<TicketRequest, "hasLost" | "holdMs">, untilMs: number, done: (status: Status) => void): void {
+  private wait(
+    terms: Pick<TicketRequest, "hasLost" | "holdMs">,
+    untilMs: number,
+    done: (status: Status) => void,
+  ): void {
     const { tickets, keeper, keys } = this;
     const { time, caller } = this.order;
     const number = tickets.newNumber();

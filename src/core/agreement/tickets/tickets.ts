@@ -127,7 +127,9 @@ export class Tickets {
       else end({ kind: "ticket-reply", status: "again", isContended: true });
     };
     let cancelWatch = clock.after(WATCH_MS, watch);
-    this.peers?.rpc.call(keeper, request, timeoutMs, (reply) => end(reply?.kind === "ticket-reply" ? reply : undefined));
+    this.peers?.rpc.call(keeper, request, timeoutMs, (reply) =>
+      end(reply?.kind === "ticket-reply" ? reply : undefined),
+    );
   }
 
   end(keeper: NodeId, request: MessageOf<"end-ticket">): void {

@@ -9,7 +9,7 @@
 import { bytesToMapKey } from "../../../util/bytes.js";
 import { agreed } from "../../crdt/agreed.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
-import { blocked, busy, done, idle, type Job, type Step, UNTIL_REPAIRED } from "../../jobs/job.js";
+import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
 import type { Read, Row } from "../../ports.js";
 import type { SyncParts } from "../../repair/blocks.js";
@@ -95,7 +95,7 @@ export class ClosedBuckets implements Job, Deriver {
     return this.unwalked?.[1].walk?.nextReads() ?? [];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     if (this.closing.size === 0) return step.end(idle());
     const { unwalked } = this;
     if (unwalked === undefined) this.settleSome(step);
@@ -106,7 +106,7 @@ export class ClosedBuckets implements Job, Deriver {
     return [...this.closing].find(([, { walk }]) => !walk?.isOver);
   }
 
-  private search(step: Step, bucket: string, closing: Closing): void {
+  private search(step: JobStep, bucket: string, closing: Closing): void {
     const { ring, limits } = this.parts;
     const { walk, open } = closing;
     if (walk === undefined) {
@@ -132,7 +132,7 @@ export class ClosedBuckets implements Job, Deriver {
     step.end(blocked(UNTIL_REPAIRED, GAP_RETRIES * limits.healRetryMs));
   }
 
-  private settleSome(step: Step): void {
+  private settleSome(step: JobStep): void {
     let settled = 0;
     for (const { open } of this.closing.values()) {
       for (const [name, cell] of [...open].slice(0, SETTLED_PER_STEP)) {

@@ -18,7 +18,7 @@ import { NO_VERSION } from "../../crdt/agreed.js";
 import { EMPTY_CONTEXT, lastStampOf } from "../../crdt/causal-context.js";
 import type { View } from "../../crdt/lattice.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
-import type { Step } from "../../rpc/agreement-messages.js";
+import type { TransactionStep } from "../../rpc/agreement-messages.js";
 import { holds } from "../agreed-rules.js";
 import { keepersOf, RequestTicket, ticketKeyOf } from "../tickets/request-ticket.js";
 import { failedItem, type Item, refusalWith } from "./transaction.js";
@@ -131,7 +131,7 @@ export class ReadTogether {
     const beganMs = Math.floor(parts.hybridClock.nowMs());
     const lockOne = ({ row }: LocatedKey, onEnd: (end: SlotEnd) => void) => {
       // This attempt never commits, so each key can give the verdict on its own lock.
-      const step: Step = { kind: "lock", first: row, beganMs, since, patienceMs: this.patienceMs };
+      const step: TransactionStep = { kind: "lock", first: row, beganMs, since, patienceMs: this.patienceMs };
       sendWhenFree(parts, { row, attempt: version, step }, since, time, onEnd);
     };
     each(this.keys, lockOne, done);

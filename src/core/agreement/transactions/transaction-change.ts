@@ -20,7 +20,7 @@ import type { ChangeId } from "../../crdt/operation.js";
 import { type Slot, TRANSACTION_AGE_MS_MAX } from "../../crdt/slot.js";
 import { compareStamps, type Stamp } from "../../crdt/stamp.js";
 import { skewMsMax } from "../../replica/entry-age.js";
-import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
+import type { AgreedRequest, TransactionStep } from "../../rpc/agreement-messages.js";
 import {
   type Answer,
   findId,
@@ -32,12 +32,17 @@ import {
 } from "../agreed-rules.js";
 
 type StepRequest = AgreedRequest & { readonly row: Uint8Array; readonly version: Stamp };
-type StepOf<Kind extends Step["kind"]> = Extract<Step, { kind: Kind }>;
+type StepOf<Kind extends TransactionStep["kind"]> = Extract<TransactionStep, { kind: Kind }>;
 
 /** The share of the largest message that a value and a waiting value may fill. The rest is for ids and names. */
 const VALUES_SHARE_MAX = 0.75;
 
-export function judgeStep(cell: Agreed, request: StepRequest, step: Step, moment: JudgingContext): Judgement {
+export function judgeStep(
+  cell: Agreed,
+  request: StepRequest,
+  step: TransactionStep,
+  moment: JudgingContext,
+): Judgement {
   const own = slotOf(cell, request.version);
   switch (step.kind) {
     case "lock":

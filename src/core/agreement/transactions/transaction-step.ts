@@ -9,13 +9,13 @@ import { NO_VERSION } from "../../crdt/agreed.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import { bucketOfRow } from "../../replica/rows.js";
 import { isDropped, isForgotten } from "../../ring/generations.js";
-import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
+import type { AgreedRequest, TransactionStep } from "../../rpc/agreement-messages.js";
 import { ForwardedProposal, type ProposalEnd, READING, withAbleOwners } from "../forwarded-proposal.js";
 
 export interface StepOrder {
   readonly row: Uint8Array;
   readonly attempt: Stamp;
-  readonly step: Step;
+  readonly step: TransactionStep;
   readonly wanted?: Partial<AgreedRequest>;
 }
 
@@ -23,7 +23,7 @@ export interface StepOrder {
 const RETRY_MS = 50;
 
 /** Asks about one attempt, and not about its call. */
-export const PLAIN_VERDICT: Step = { kind: "verdict", beganMs: 0, refuses: false };
+export const PLAIN_VERDICT: TransactionStep = { kind: "verdict", beganMs: 0, refuses: false };
 
 export const HELD: Failure = failureBeforeSending(
   "unavailable",

@@ -22,7 +22,7 @@ import { BODY_BYTES, type ChangeId, ID_BYTES } from "../../crdt/operation.js";
 import { TRANSACTION_AGE_MS_MAX } from "../../crdt/slot.js";
 import { compareStamps, type Stamp, writeStamp } from "../../crdt/stamp.js";
 import { versionsAboveUs } from "../../ring/generations.js";
-import type { AgreedRequest, Step } from "../../rpc/agreement-messages.js";
+import type { AgreedRequest, TransactionStep } from "../../rpc/agreement-messages.js";
 import { REFUSAL_DETAILS, unmetText, type Versioned } from "../agreed-rules.js";
 import type { ProposalEnd } from "../forwarded-proposal.js";
 import type { FailedItem, TransactionKey, TransactOutcome, TransactRequest } from "./transaction-api.js";
@@ -167,7 +167,13 @@ export class Transaction {
     const { first, beganMs, time } = this.call;
     if (this.since === NO_VERSION) this.since = attempt.version;
     this.attemptBeganMs = time.elapsedMs;
-    const step: Step = { kind: "lock", first: first.row, beganMs, since: this.since, patienceMs: this.patienceMs };
+    const step: TransactionStep = {
+      kind: "lock",
+      first: first.row,
+      beganMs,
+      since: this.since,
+      patienceMs: this.patienceMs,
+    };
     each<Item, ItemEnd>(
       this.lockedBy(attempt),
       (item, onEnd) => this.send(attempt, item, step, onEnd),
@@ -205,7 +211,7 @@ export class Transaction {
     });
   }
 
-  private send({ version }: Attempt, item: Item, step: Step, done: (end: ItemEnd) => void): void {
+  private send({ version }: Attempt, item: Item, step: TransactionStep, done: (end: ItemEnd) => void): void {
     const wanted = step.kind === "decide" ? withFields(item.wanted, { id: this.id }) : item.wanted;
     const order = { row: item.row, attempt: version, step, wanted };
     sendWhenFree(this.parts, order, this.since, this.call.time, (end) => done(withFields(end, { item })));

@@ -14,7 +14,7 @@ import {
   isAgreed,
   locate,
   locateRow,
-  refusalOf,
+  refusalToBegin,
 } from "../../coordinator/coordinator.js";
 import { planFor } from "../../coordinator/quorum.js";
 import type { NodeId } from "../../ports.js";
@@ -134,7 +134,7 @@ export class Transactions {
 
   private refusalOfKey({ address: { bucket }, row }: LocatedKey): Failure | undefined {
     const { parts } = this;
-    const refusal = refusalOf(parts, { bucket, level: "QUORUM" }, parts.stampRefusal());
+    const refusal = refusalToBegin(parts, { bucket, level: "QUORUM" }, parts.stampRefusal());
     if (refusal !== undefined) return refusal;
     if (!isAgreed(parts, bucket)) {
       return failedWith(

@@ -4,7 +4,7 @@
  */
 
 import { compareBytes } from "../../../util/bytes.js";
-import { blocked, busy, done, idle, type Job, type Step, UNTIL_WRITABLE } from "../../jobs/job.js";
+import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_WRITABLE } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
 import type { Read, Row, Storage, Write } from "../../ports.js";
 import { unlessDamaged } from "../../replica/damage.js";
@@ -46,7 +46,7 @@ export class ScheduleWalk implements Job {
     return bounds.map((each) => ({ ...each, rowsMax: limits.scanRowsMax, bytesMax: limits.scanBytesMax }));
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     const { storage, schedule, limits } = this.parts;
     const { progress } = schedule;
     const deletes = this.abandoned().map(({ key }) => ({ key, value: undefined }));

@@ -10,7 +10,7 @@
 
 import { each } from "../../../util/each.js";
 import { jitter } from "../../../util/seeded-random.js";
-import { blocked, busy, done, type Job, type Outcome, type Step, UNTIL_WRITABLE } from "../../jobs/job.js";
+import { blocked, busy, done, type Job, type JobStep, type Outcome, UNTIL_WRITABLE } from "../../jobs/job.js";
 import type { JobRun } from "../../jobs/runner.js";
 import type { Priority } from "../../jobs/throttle.js";
 import type { Read, Write } from "../../ports.js";
@@ -85,7 +85,7 @@ export class TombstoneCollection implements Job {
     return [];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     const { schedule, clock } = this.parts;
     schedule.follow();
     const begunMs = clock.nowMs();
@@ -195,7 +195,7 @@ export class TombstoneCollection implements Job {
   }
 
   /** Replaces the tasks by what is left of them. That takes no more room, so it works on a full disk too. */
-  private store(step: Step, tasks: readonly Task[], results: readonly VoteResult[], onDurable: () => Outcome): void {
+  private store(step: JobStep, tasks: readonly Task[], results: readonly VoteResult[], onDurable: () => Outcome): void {
     const { schedule, limits } = this.parts;
     const { progress } = schedule;
     const { generation, batchedRows } = progress;

@@ -8,7 +8,7 @@
 
 import { compareBytes } from "../../../util/bytes.js";
 import type { Limits } from "../../config/limits.js";
-import { busy, done, type Job, type Step } from "../../jobs/job.js";
+import { busy, done, type Job, type JobStep } from "../../jobs/job.js";
 import type { JobRun, JobRunner } from "../../jobs/runner.js";
 import type { Read, Row, World } from "../../ports.js";
 import { placementOfRow } from "../rows.js";
@@ -161,7 +161,7 @@ export class TreeRebuild implements Job {
     return present === undefined ? [] : [{ from: present.cursor, to: present.to, rowsMax, bytesMax }];
   }
 
-  step(step: Step): void {
+  step(step: JobStep): void {
     // Bytes are limited too, because a few large rows could block clients for long.
     let { scanRowsMax: rowsMax, scanBytesMax: bytesMax } = this.limits;
     while (rowsMax > 0 && bytesMax > 0 && !this.isIdle) {

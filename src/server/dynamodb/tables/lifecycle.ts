@@ -5,7 +5,7 @@
  * first, and `settle` then removes the definition. Any node may settle any table at any time, so a change whose node has
  * died is finished by the next request for that table, or by the upkeep.
  */
-import { type Command, refusalOf } from "../../../core/cluster-log/state.js";
+import { type Command, commandRefusal } from "../../../core/cluster-log/state.js";
 import { type CallerWatch, mayBeLate } from "../../edge/caller-watch.js";
 import type { Edge } from "../../edge/edge.js";
 import { generationOf } from "../../http/routes/generations.js";
@@ -126,7 +126,7 @@ export class Lifecycle {
   /** A definition whose bucket the cluster log refuses would keep the name of its table taken. */
   private async checkBucket({ bucket, name }: Definition): Promise<void> {
     const view = unlessRefused(await localViewOf(this));
-    const refusal = refusalOf(view.state, bucketCreation(view, bucket, { table: name }));
+    const refusal = commandRefusal(view.state, bucketCreation(view, bucket, { table: name }));
     if (refusal !== undefined) unlessRefused(conflict(refusal));
   }
 

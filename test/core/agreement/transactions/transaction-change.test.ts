@@ -7,16 +7,16 @@ import { judgeStep } from "../../../../src/core/agreement/transactions/transacti
 import { PLAIN_VERDICT } from "../../../../src/core/agreement/transactions/transaction-step.js";
 import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
-import type { Step } from "../../../../src/core/rpc/agreement-messages.js";
+import type { TransactionStep } from "../../../../src/core/rpc/agreement-messages.js";
 import { at } from "../../crdt/arbitraries.js";
 
 const row = Uint8Array.of(1);
 const op = { kind: "delete" } as const;
-const LOCK: Step = { kind: "lock", first: row, beganMs: 0, since: at(1, 1n), patienceMs: 500 };
-const DECIDE: Step = { kind: "decide", beganMs: 0, others: [Uint8Array.of(2)] };
+const LOCK: TransactionStep = { kind: "lock", first: row, beganMs: 0, since: at(1, 1n), patienceMs: 500 };
+const DECIDE: TransactionStep = { kind: "decide", beganMs: 0, others: [Uint8Array.of(2)] };
 
 /** Whether an attempt has committed after these steps, each with the time of its attempt. */
-function commits(...steps: [Step, number][]): boolean {
+function commits(...steps: [TransactionStep, number][]): boolean {
   let cell = UNTOUCHED;
   for (const [step, timeUs] of steps) {
     const version = at(timeUs, 1n);

@@ -12,7 +12,7 @@ import { type Agreed, agreed } from "../../../../src/core/crdt/agreed.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../../src/core/crdt/lattice.js";
 import { ALL_ROWS, keyOfRow, stateOfRecord } from "../../../../src/core/replica/rows.js";
-import type { Step } from "../../../../src/core/rpc/agreement-messages.js";
+import type { TransactionStep } from "../../../../src/core/rpc/agreement-messages.js";
 import { readMessage } from "../../../../src/core/rpc/codec.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
@@ -90,7 +90,7 @@ export class TransactionCluster extends SimCluster {
   }
 
   /** Kills the coordinator of a transaction as it sends the first step of this kind. It must own no keys. */
-  abandon(at: string, before: Step["kind"], request: Partial<TransactRequest>): void {
+  abandon(at: string, before: TransactionStep["kind"], request: Partial<TransactRequest>): void {
     let isReached = false;
     const heal = this.lose((message) => {
       const isStep = message.kind === "propose" && message.step?.kind === before;

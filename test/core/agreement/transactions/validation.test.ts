@@ -5,7 +5,7 @@ import { versionOf } from "../../../../src/core/agreement/transactions/read-toge
 import type { TransactionCheck, TransactRequest } from "../../../../src/core/agreement/transactions/transaction-api.js";
 import { changeIdOf } from "../../../../src/core/coordinator/update.js";
 import { keyOfRow } from "../../../../src/core/replica/rows.js";
-import type { Step } from "../../../../src/core/rpc/agreement-messages.js";
+import type { TransactionStep } from "../../../../src/core/rpc/agreement-messages.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
 import { textOf } from "../../../../src/util/bytes.js";
 import { keyOf, kindOf, putOf, TransactionCluster } from "./transaction-cluster.js";
@@ -13,7 +13,7 @@ import { keyOf, kindOf, putOf, TransactionCluster } from "./transaction-cluster.
 const DELETE = { op: { kind: "delete" }, takesLatest: true } as const;
 const checkOf = (key: string, kind: "absent" | "present") => ({ ...keyOf(key), condition: { kind } });
 
-function isStep(kind: Step["kind"], key?: string): (message: Message) => boolean {
+function isStep(kind: TransactionStep["kind"], key?: string): (message: Message) => boolean {
   return (message) =>
     message.kind === "propose" &&
     message.step?.kind === kind &&
