@@ -10,13 +10,13 @@ import { fileURLToPath } from "node:url";
 import type { Command } from "commander";
 import { z } from "zod";
 import { PROBLEMS } from "../src/api/problem.js";
+import { FORMER_NAMES, PARAMETERS } from "../src/api/query.js";
 import { buildProgram } from "../src/cli/program.js";
 import * as client from "../src/client/client.js";
 import { DEFAULT_LIMITS } from "../src/core/config/limits.js";
 import * as index from "../src/index.js";
 import { clusterShape } from "../src/server/cluster-file/schema.js";
 import { openApi } from "../src/server/http/openapi/openapi.js";
-import { FORMER_NAMES, PARAMETERS } from "../src/server/http/query.js";
 import { METRICS } from "../src/server/system/metrics.js";
 import * as testing from "../src/testing/start-cluster.js";
 

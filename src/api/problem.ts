@@ -1,11 +1,10 @@
 /**
  * Problems: every error that a client can get, as `application/problem+json` (RFC 9457).
  *
- * A problem is a value. The function that finds a mistake returns one, and server/responses.ts sends it. Codes are a
+ * A problem is a value. The function that finds a mistake returns one, and its protocol sends it. Codes are a
  * closed set, so that a client can switch over them; details are sentences for people.
  */
 import type { Level, Limits } from "../core/config/limits.js";
-import type { Failure, FailureKind } from "../core/coordinator/coordinator.js";
 
 /** Status and title of every code. The comments are the meanings in docs/reference/http.md. */
 export const PROBLEMS = {
@@ -160,40 +159,13 @@ export function overloaded(detail: string): Problem {
   return new Problem("overloaded", detail, RETRY_AFTER);
 }
 
-/** The problem that tells a client of a coordinator's failure. */
-export function problemOf(failure: Failure, headers: readonly string[]): Problem {
-  const code = CODE_OF[failure.kind];
-  const detail = code === "too-many-siblings" ? `${failure.detail} (${SIBLINGS_REMEDY})` : failure.detail;
-  return new Problem(code, detail, code === "overloaded" ? [...headers, ...RETRY_AFTER] : headers, failure);
-}
-
-const SIBLINGS_REMEDY = "GET and PUT with Murmur-Context; or `murmur resolve BUCKET KEY`, which does both";
-
 /**
  * The header that asks a client to wait one second: long enough to relieve the node, and short enough for the timeout
  * of most clients.
  */
-const RETRY_AFTER = ["Retry-After", "1"];
+export const RETRY_AFTER = ["Retry-After", "1"];
 
-/** The code of each kind of failure. A level that a bucket cannot have is a wrong parameter like any other. */
-const CODE_OF: Readonly<Record<FailureKind, ProblemCode>> = {
-  unavailable: "unavailable",
-  timeout: "timeout",
-  failed: "failed",
-  "data-lost": "data-lost",
-  overloaded: "overloaded",
-  "clock-skew": "clock-skew",
-  "disk-full": "disk-full",
-  "bad-level": "bad-request",
-  "type-mismatch": "type-mismatch",
-  "too-many-siblings": "too-many-siblings",
-  "too-large": "too-large",
-  "out-of-range": "out-of-range",
-  "outdated-context": "outdated-context",
-  "id-reused": "id-reused",
-  "too-many-ids": "too-many-ids",
-  "no-such-index": "no-such-index",
-  "index-building": "index-building",
-  unmet: "precondition-failed",
-  fenced: "fenced",
-};
+/** The end of the refusal of a header or field that only agreed buckets support. */
+export const ONLY_AGREED =
+  "is for keys of a bucket with `writes: agreed`: elsewhere two replicas could decide differently. " +
+  "A bucket that has held a key cannot become one, so make a new one: `murmur bucket create NAME --writes agreed`";

@@ -4,7 +4,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { isBucketName } from "../../server/http/address.js";
+import { isBucketName } from "../../api/address.js";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { bucketNamed, sayIfUnknown } from "../connection/bucket-names.js";

@@ -210,3 +210,9 @@ export interface SecurityConfig {
   /** Origins of web pages that may change data. */
   readonly allowedOrigins: readonly string[];
 }
+
+/** How many owners a key has: N, or the sum over all datacenters. */
+export function ownersCount(replication: Replication): number {
+  if (typeof replication === "number") return replication;
+  return Object.values(replication).reduce((sum, count) => sum + count, 0);
+}

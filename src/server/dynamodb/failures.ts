@@ -2,8 +2,9 @@
  * The node's own failures and refusals, as errors of DynamoDB's API.
  */
 
-import { type Problem, problemOf } from "../../api/problem.js";
+import type { Problem } from "../../api/problem.js";
 import type { Failure } from "../../core/coordinator/coordinator.js";
+import { problemOf } from "../edge/failure-problems.js";
 import { DynamoError } from "./errors.js";
 import { wireErrorOf } from "./wire.js";
 

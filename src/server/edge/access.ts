@@ -5,12 +5,14 @@
  * over both. The hash of a token is computed once, not for each request: recent headers are remembered until a token
  * changes.
  */
+
 import type { IncomingMessage } from "node:http";
 import { NO_SUCH_PATH, Problem } from "../../api/problem.js";
 import type { BatchRequest } from "../../core/coordinator/batch.js";
 import type { SharedTokens } from "../../core/node/node-api.js";
 import type { Meter } from "../../core/ports.js";
-import { type Permission, permissionFor } from "../http/access-rules.js";
+import { permissionFor } from "../http/access-rules.js";
+import type { Permission } from "./tokens.js";
 import { hashOfToken, parseToken, type Role, type TokenRecord } from "./tokens.js";
 
 const REMEMBERED_MAX = 1000;

@@ -16,12 +16,12 @@ import {
   type ReadOutcome,
   type ReadRequest,
 } from "../../core/coordinator/coordinator.js";
+import type { Content } from "../../core/crdt/lattice.js";
 import { bytesOfView, type View } from "../../core/crdt/lattice.js";
 import type { ChangesOutcome } from "../../core/feed/feed-api.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import { timeLeftMs } from "../../util/request-time.js";
 import { withFields } from "../../util/with-fields.js";
-import type { Mergers } from "../http/sibling-answers.js";
 import { Claim, type FetchPlan, NO_ROOM, type ReadBudget, SMALL_BYTES_MAX } from "./read-budget.js";
 
 const WAITING_SHARE = 0.5;
@@ -167,6 +167,12 @@ export class BudgetedReads {
       else account.close();
     });
   }
+}
+
+/** The merge functions of users. */
+export interface Mergers {
+  /** Calls `onMerged` once, perhaps before it returns; without a value when the siblings stay as they are. */
+  merge(bucket: string, key: string, contents: readonly Content[], onMerged: (content?: Content) => void): void;
 }
 
 /** Counts the siblings that wait for a merge function. */

@@ -4,86 +4,30 @@
  */
 
 import { performance } from "node:perf_hooks";
+import type { Address } from "../../api/address.js";
 import { badRequest, overloaded, Problem } from "../../api/problem.js";
-import { gaugeJobs } from "../../api/reports/job-reports.js";
 import type { ReadinessReport } from "../../api/reports/reports.js";
 import { type BucketConfig, type ClusterConfig, EXACT_BUCKET, REDIS_BUCKET } from "../../core/config/cluster.js";
 import type { Level, Limits } from "../../core/config/limits.js";
-import type { View } from "../../core/crdt/lattice.js";
 import type { NodeApi } from "../../core/node/node-api.js";
-import type { Labels, Log, Meter } from "../../core/ports.js";
-import { textOf } from "../../util/bytes.js";
-import { OnceAMinute } from "../../util/once-a-minute.js";
-import type { Address } from "../http/address.js";
-import { quoted } from "../http/query.js";
+import type { Log, Meter } from "../../core/ports.js";
+import { AnswerBatch } from "../http/server/answer-batch.js";
 import type { HttpResponse } from "../http/server/http-call.js";
-import { AnswerBatch, BackPressure } from "../http/server/responses.js";
 import { SlowHttp } from "../http/server/slow-http.js";
-import type { Mergers } from "../http/sibling-answers.js";
 import type { Access } from "./access.js";
+import { BackPressure } from "./back-pressure.js";
 import { BucketMetrics, type Timed } from "./bucket-metrics.js";
+import type { Mergers } from "./budgeted-reads.js";
 import { BudgetedReads, budgetedMergers } from "./budgeted-reads.js";
 import { StandstillWatch } from "./caller-watch.js";
 import { FailureLog } from "./failure-log.js";
 import { InternalErrors } from "./internal-errors.js";
+import { gaugeJobs } from "./job-gauges.js";
 import { ReadBudget } from "./read-budget.js";
 import type { ReportSource } from "./report-source.js";
 import type { RequestSampler } from "./request-sampler.js";
+import { SiblingWarnings } from "./sibling-warnings.js";
 import { SlowLog } from "./slow-log.js";
-
-/** The label of all buckets that the cluster's file does not name. Clients may make any number of them. */
-const UNDECLARED = "*";
-
-/**
- * Warns the operator of keys with many siblings, before their writes are refused.
- *
- * Clients that never send contexts back make more and more siblings, and notice it only at `siblingsMax`, when their
- * writes are refused. From `siblingsWarn` on, each request that meets such a key is counted. For each bucket, one a
- * minute is logged, with what to do.
- */
-export class SiblingWarnings {
-  /** When each bucket was last warned of, with one entry for all undeclared buckets. */
-  private readonly warnings = new Map<string, OnceAMinute>();
-
-  constructor(
-    private readonly buckets: ClusterConfig["buckets"],
-    private readonly limits: Limits,
-    private readonly meter: Meter,
-    private readonly log: Log,
-    private readonly nowMs: () => number = () => performance.now(),
-  ) {}
-
-  /** Called with what a read or a write found under a key. */
-  check(bucket: string, key: Uint8Array, view: View | undefined): void {
-    const siblings = view?.contents.length ?? 0;
-    if (siblings < this.limits.siblingsWarn) return;
-    const label = this.buckets.has(bucket) ? bucket : UNDECLARED;
-    this.meter.count("murmur_siblings_warned_total", { bucket: label });
-    const warnings = this.warnings.get(label) ?? new OnceAMinute();
-    this.warnings.set(label, warnings);
-    if (warnings.count(this.nowMs()) === 0) return;
-    const { siblingsMax } = this.limits;
-    const sentence = `a key of bucket ${bucket} has ${siblings} siblings; more are refused at ${siblingsMax} (siblingsMax)`;
-    this.log.warn(`${sentence}: ${REMEDY}`, { bucket, key: quoted(textOf(key) ?? ""), siblings });
-  }
-}
-
-const REMEDY =
-  "its clients should send the Murmur-Context of their last read with each write; `murmur resolve BUCKET KEY` keeps one value";
-
-/** The value of a counter or gauge for one set of labels. */
-interface Reading {
-  readonly labels: Labels;
-  readonly value: number;
-}
-
-/** A meter that can also be read. */
-export interface ReadableMeter extends Meter {
-  /** All series of a counter or gauge. */
-  readings(name: string): readonly Reading[];
-  /** All metrics in the text format of Prometheus. */
-  text(): Promise<string>;
-}
 
 export class Edge {
   /** Once true, every answer closes its connection. */

@@ -2,13 +2,29 @@
  * Rates and percentiles of a node's requests, interval by interval. The event `stats` and the history of the dashboard
  * each have a sampler, because their intervals differ.
  */
+
 import { createHistogram } from "node:perf_hooks";
 import type { Rates } from "../../api/reports/events.js";
-import type { Edge, ReadableMeter } from "./edge.js";
+import type { Labels, Meter } from "../../core/ports.js";
+import type { Edge } from "./edge.js";
 
 const US_PER_MS = 1000;
 const MS_PER_SECOND = 1000;
 const DURATION_US_MAX = 10 * 60 * MS_PER_SECOND * US_PER_MS;
+
+/** The value of a counter or gauge for one set of labels. */
+interface Reading {
+  readonly labels: Labels;
+  readonly value: number;
+}
+
+/** A meter that can also be read. */
+export interface ReadableMeter extends Meter {
+  /** All series of a counter or gauge. */
+  readings(name: string): readonly Reading[];
+  /** All metrics in the text format of Prometheus. */
+  text(): Promise<string>;
+}
 
 /** What has happened in one interval. Rates are per second, and a result that did not occur is left out. */
 export interface Sample {

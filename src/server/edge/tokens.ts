@@ -89,3 +89,12 @@ export function parseTokens(text: string, path: string): TokenRecord[] {
     throw new Error(`${path}:${index + 1}: expected an id, sha256:HASH and roles such as read or write:carts`);
   });
 }
+
+/** The role that a route needs. With `anyone` no token is needed, and with `token` any valid one is enough. */
+export type RequiredRole = Role | "anyone" | "token";
+
+export interface Permission {
+  readonly role: RequiredRole;
+  /** The bucket in which the role is needed, or undefined if it is needed for all buckets. */
+  readonly bucket: string | undefined;
+}

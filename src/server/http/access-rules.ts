@@ -5,19 +5,14 @@
  * administrators learn more from the answer 405.
  */
 
-import { hasKeysInBody, isInsideBucket, splitTarget } from "./address.js";
+import { hasKeysInBody, isInsideBucket, splitTarget } from "../../api/address.js";
+import type { Permission } from "../edge/tokens.js";
 import { ROUTES } from "./routes/admin.js";
 import { BUCKET_NAME } from "./routes/layout-parameters.js";
-import { parametersOf, patternOf, type RequiredRole, type Route } from "./routes/route.js";
+import { parametersOf, patternOf, type Route } from "./routes/route.js";
 
 const DATA = "/v1/buckets/";
 const PATTERNS = ROUTES.map(({ path }) => patternOf(path));
-
-export interface Permission {
-  readonly role: RequiredRole;
-  /** The bucket in which the role is needed, or undefined if it is needed for all buckets. */
-  readonly bucket: string | undefined;
-}
 
 /** The permission that a request needs, or undefined if there is no such path. */
 export function permissionFor(method: string | undefined, target: string): Permission | undefined {

@@ -13,6 +13,7 @@
 
 import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
+import { base64urlDecoded } from "../../api/address.js";
 import { badRequest, Problem } from "../../api/problem.js";
 import type { ReplicaCall, WriteRequest } from "../../core/coordinator/coordinator.js";
 import type { Attempt } from "../../core/coordinator/repeated-write.js";
@@ -31,7 +32,6 @@ import { asBuffer } from "../../util/bytes.js";
 import { etagOfVersion } from "../../util/etag.js";
 import { essenceOf } from "../../util/json-value.js";
 import type { Edge } from "../edge/edge.js";
-import { base64urlDecoded } from "./address.js";
 
 const US_PER_MS = 1000;
 /**

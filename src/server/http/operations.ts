@@ -13,6 +13,7 @@
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { badRequest, Problem } from "../../api/problem.js";
+import { quoted } from "../../api/query.js";
 import { type BucketConfig, latticeNameOf } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { WriteOutcome } from "../../core/coordinator/coordinator.js";
@@ -22,7 +23,6 @@ import { assert } from "../../util/assert.js";
 import { textOf, utf8 } from "../../util/bytes.js";
 import { parseSentJson, sentInteger, sentText } from "../../util/sent-json.js";
 import { nearestName } from "../../util/text.js";
-import { quoted } from "./query.js";
 
 export const JSON_TYPE = "application/json";
 

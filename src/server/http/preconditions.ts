@@ -4,14 +4,15 @@
  * A read has them checked against the ETag of its answer. A write has them only in agreed buckets, and is refused
  * elsewhere: its client must not believe that it is conditional when it is not.
  */
+
 import type { IncomingHttpHeaders } from "node:http";
-import { badRequest, Problem } from "../../api/problem.js";
+import { base64urlDecoded } from "../../api/address.js";
+import { badRequest, ONLY_AGREED, Problem } from "../../api/problem.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import { type ContextKey, decodeContextToken, isContextOf, lastStampOf } from "../../core/crdt/causal-context.js";
 import type { Stamp } from "../../core/crdt/stamp.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
 import { bareVersion } from "../../util/etag.js";
-import { base64urlDecoded } from "./address.js";
 
 /** The status that a read has in place of 200: 304 or 412; undefined if its preconditions hold. */
 export function unmetStatus(headers: IncomingHttpHeaders, etag: string): 304 | 412 | undefined {
@@ -50,11 +51,6 @@ export function conditionalWriteRefusal(headers: IncomingHttpHeaders): Problem |
   const given = Object.entries(OF_WRITES).find(([name]) => headers[name] !== undefined);
   return given === undefined ? undefined : new Problem("type-mismatch", `${given[1]} ${ONLY_AGREED}`);
 }
-
-/** The end of the refusal of a header or field that only agreed buckets support. */
-export const ONLY_AGREED =
-  "is for keys of a bucket with `writes: agreed`: elsewhere two replicas could decide differently. " +
-  "A bucket that has held a key cannot become one, so make a new one: `murmur bucket create NAME --writes agreed`";
 
 /**
  * The condition of a PUT or DELETE, or undefined if it has none. The ETags of agreed buckets are contexts, so they name

@@ -3,9 +3,9 @@
  */
 
 import type { Problem } from "../../api/problem.js";
+import { type KeyQuery, type Operation, parseQuery } from "../../api/query.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
-import { type KeyQuery, type Operation, parseQuery } from "./query.js";
 
 type Parsed = Readonly<KeyQuery> | Problem;
 

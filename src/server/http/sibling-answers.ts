@@ -9,11 +9,12 @@
  * that knows what they mean reconciles them (Dynamo 4.4).
  */
 
+import type { Address } from "../../api/address.js";
 import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../util/bytes.js";
+import type { Mergers } from "../edge/budgeted-reads.js";
 import type { Edge } from "../edge/edge.js";
-import type { Address } from "./address.js";
 import { expiryText, lastExpiryMs } from "./expiry.js";
 import { contentTypeToSend, prefers } from "./headers.js";
 import { JSON_TYPE } from "./operations.js";
@@ -79,12 +80,6 @@ function boundaryFor(contents: readonly Content[], tag: string): string {
 }
 
 const LINE_END = Buffer.from("\r\n");
-
-/** The merge functions of users. */
-export interface Mergers {
-  /** Calls `onMerged` once, perhaps before it returns; without a value when the siblings stay as they are. */
-  merge(bucket: string, key: string, contents: readonly Content[], onMerged: (content?: Content) => void): void;
-}
 
 /** The outcome of a read. `isMerged` is set if a merge function made its value from siblings. */
 export type MergedOutcome = ReadOutcome & { readonly isMerged?: boolean };

@@ -79,3 +79,10 @@ export function partitionBytesOf(view: ClusterView): number[] {
     return replicas.length === 0 ? 0 : bytes / replicas.length;
   });
 }
+
+const FIRST = 1;
+
+/** The generation of a bucket: the step of the topology at which it began. One that only writes have made counts too. */
+export function generationOf({ topology }: ClusterState, bucket: string): number {
+  return topology.drops?.generations.get(bucket)?.step ?? FIRST;
+}

@@ -6,7 +6,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { SharedServices } from "../http/server/extra-protocol.js";
+import type { SharedServices } from "../edge/extra-protocol.js";
 import { type Call, type Lane, LISTINGS, laneOf } from "./command.js";
 import { Parser } from "./parser.js";
 import { codeOf, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";

@@ -1,11 +1,12 @@
 /**
  * Consistency levels that a connection or one command chooses, as in `MURMUR.WITH w=ALL SET k v`.
  */
+
 import type { BucketConfig } from "../../core/config/cluster.js";
+import { ownersCount } from "../../core/config/cluster.js";
 import { LEVEL_NAMES, type Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
 import type { Edge } from "../edge/edge.js";
-import { ownersCount } from "../http/query.js";
 import { quoted, Refusal } from "./reply.js";
 
 /** The consistency levels that a client has chosen. Where one is undefined, the bucket's default applies. */

@@ -10,8 +10,9 @@
  *
  * several-keys.ts chooses how a command on several keys runs, and atomic-changes.ts makes a transaction of it.
  */
+
 import type { Socket } from "node:net";
-import type { ExtraProtocol, SharedServices } from "../http/server/extra-protocol.js";
+import type { ExtraProtocol, SharedServices } from "../edge/extra-protocol.js";
 import { AtomicChanges } from "./atomic-changes.js";
 import { Connection } from "./connection.js";
 import { KeyChanges } from "./key-changes.js";

@@ -7,7 +7,7 @@ import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transact
 import type { Limits } from "../../core/config/limits.js";
 import type { Edge } from "../edge/edge.js";
 import { type Account, Claim } from "../edge/read-budget.js";
-import type { RequiredRole } from "../http/routes/route.js";
+import type { RequiredRole } from "../edge/tokens.js";
 import { type AtomicChange, type AtomicChanges, keysOf, mayWrite, TOO_LARGE, type Watched } from "./atomic-changes.js";
 import { RefusedChoices } from "./choices.js";
 import {

@@ -6,7 +6,8 @@
 import type { Rates } from "../../api/reports/events.js";
 import type { Second } from "../../api/reports/survey-reports.js";
 import type { NodeId } from "../../core/ports.js";
-import type { Edge, ReadableMeter } from "../edge/edge.js";
+import type { Edge } from "../edge/edge.js";
+import type { ReadableMeter } from "../edge/request-sampler.js";
 import { RequestSampler, toThousandths } from "../edge/request-sampler.js";
 
 export const SECONDS_KEPT = 180;

@@ -2,10 +2,10 @@
  * The state of the indexes in the whole cluster, from what each node says of its own.
  */
 
+import { addressJson } from "../../api/address.js";
 import type { IndexReport, OwnIndexes } from "../../api/reports/index-reports.js";
 import { areSameFields, type Index } from "../../core/config/bucket-features.js";
 import type { Edge } from "../edge/edge.js";
-import { addressJson } from "../http/routes/find.js";
 
 const NOT_BEGUN = { built: false, progress: 0, entries: 0, unindexed: 0 };
 

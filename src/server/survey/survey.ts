@@ -2,6 +2,7 @@
  * Reports about all nodes through one: a web page may ask only the node that it came from. That node asks its peers
  * over their own connections, so it needs neither a token nor their ports for clients.
  */
+
 import type { ZodType } from "zod";
 import type { TypeOf } from "../../api/reports/fields.js";
 import { type IndexesReport, OWN_INDEXES } from "../../api/reports/index-reports.js";
@@ -16,7 +17,8 @@ import {
   type Vitals,
 } from "../../api/reports/survey-reports.js";
 import type { PeerAnswer, PeerQuestion } from "../../core/node/node-api.js";
-import type { Edge, ReadableMeter } from "../edge/edge.js";
+import type { Edge } from "../edge/edge.js";
+import type { ReadableMeter } from "../edge/request-sampler.js";
 import { History } from "./history.js";
 import { sumHotKeys } from "./hot-keys.js";
 import { joinIndexes, ownIndexes } from "./indexes.js";

@@ -18,8 +18,9 @@ import { isSettled, localState, unlessRefused } from "../../../src/server/dynamo
 import { CREATE_TABLE } from "../../../src/server/dynamodb/tables/requests.js";
 import { Sizes } from "../../../src/server/dynamodb/tables/sizes.js";
 import { Upkeep } from "../../../src/server/dynamodb/tables/upkeep.js";
-import { Edge, type ReadableMeter } from "../../../src/server/edge/edge.js";
+import { Edge } from "../../../src/server/edge/edge.js";
 import type { ReportSource } from "../../../src/server/edge/report-source.js";
+import type { ReadableMeter } from "../../../src/server/edge/request-sampler.js";
 import type { HttpRequest } from "../../../src/server/http/server/http-call.js";
 import { decide } from "../../../src/server/layout/deciding.js";
 import { SimMeter } from "../../../src/sim/meter.js";

@@ -1,17 +1,11 @@
 /** Admission control: which requests an overloaded node accepts, and how fast it refuses the others. */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { describe, test } from "node:test";
-import {
-  Admission,
-  BEAT_MS,
-  holdMsOf,
-  PENDING_LEAST,
-  Refusals,
-  type RequestKind,
-  requestKindOf,
-} from "../../../src/server/edge/admission.js";
+import { Admission, BEAT_MS, PENDING_LEAST, Refusals, type RequestKind } from "../../../src/server/edge/admission.js";
+import { holdMsOf, requestKindOf } from "../../../src/server/http/server/http-admission.js";
 import { eventually } from "../../eventually.js";
 import { startEdge } from "./harness.js";
 

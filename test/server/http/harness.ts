@@ -2,6 +2,7 @@
  * A real HTTP edge on a real port before a store that is a Map: what the tests
  * of the edge share.
  */
+
 import { request as httpRequest, type IncomingHttpHeaders } from "node:http";
 import { connect } from "node:net";
 import type {
@@ -42,10 +43,10 @@ import type { RepairOrder, RepairStatus } from "../../../src/core/repair/repair.
 import type { LossSummary } from "../../../src/core/replica/lost-data.js";
 import { fileSettingsOf } from "../../../src/server/cluster-file/file-settings.js";
 import { Access } from "../../../src/server/edge/access.js";
+import type { Mergers } from "../../../src/server/edge/budgeted-reads.js";
 import type { ReportSource } from "../../../src/server/edge/report-source.js";
 import { parseTokens } from "../../../src/server/edge/tokens.js";
 import { createHttpServer, type HttpServer } from "../../../src/server/http/server/server.js";
-import type { Mergers } from "../../../src/server/http/sibling-answers.js";
 import type { Certificate } from "../../../src/server/system/certificate.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";

@@ -1,8 +1,9 @@
 /** Answers about siblings that a merge function has made one value from. */
+
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import type { Content } from "../../../src/core/crdt/lattice.js";
-import type { Mergers } from "../../../src/server/http/sibling-answers.js";
+import type { Mergers } from "../../../src/server/edge/budgeted-reads.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { startEdge, type TestEdge } from "./harness.js";
 

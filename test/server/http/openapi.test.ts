@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import fc from "fast-check";
 import { PROBLEMS } from "../../../src/api/problem.js";
+import { type Operation, PARAMETERS } from "../../../src/api/query.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { type Operation, PARAMETERS } from "../../../src/server/http/query.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { Described, type Description } from "./described.js";
 import { startEdge, type TestEdge } from "./harness.js";
@@ -20,7 +20,7 @@ after(() => edge.stop());
 const ENVELOPE = { accept: "application/vnd.murmur+json" };
 const KEYS = "/v1/buckets/{bucket}/keys/{key}";
 
-/** The operations that take parameters, by their names in server/http/query.ts. */
+/** The operations that take parameters, by their names in api/query.ts. */
 const OPERATIONS: Readonly<Record<Operation, string>> = {
   read: `get ${KEYS}`,
   put: `put ${KEYS}`,

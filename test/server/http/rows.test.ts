@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import { Problem } from "../../../src/api/problem.js";
+import { parseQuery } from "../../../src/api/query.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import { contextText } from "../../../src/server/http/headers.js";
-import { parseQuery } from "../../../src/server/http/query.js";
 import { asBuffer, utf8 } from "../../../src/util/bytes.js";
 import { ACTOR, configOf, startEdge, type TestEdge } from "./harness.js";
 

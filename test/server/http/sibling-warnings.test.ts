@@ -1,9 +1,10 @@
 /** Keys with many siblings: counted and logged before their writers are refused. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
-import { SiblingWarnings } from "../../../src/server/edge/edge.js";
+import { SiblingWarnings } from "../../../src/server/edge/sibling-warnings.js";
 import { ACTOR, startEdge } from "./harness.js";
 
 const view = (siblings: number) => ({

@@ -8,8 +8,8 @@
 import { type Command, commandRefusal } from "../../../core/cluster-log/state.js";
 import { type CallerWatch, mayBeLate } from "../../edge/caller-watch.js";
 import type { Edge } from "../../edge/edge.js";
-import { generationOf } from "../../http/routes/generations.js";
 import type { ClusterView } from "../../layout/cluster-view.js";
+import { generationOf } from "../../layout/cluster-view.js";
 import { conflict, decideForAll, localViewOf } from "../../layout/deciding.js";
 import { DynamoError, invalid } from "../errors.js";
 import { Catalog, type Entry } from "./catalog.js";

@@ -8,6 +8,7 @@
  *     the feed's cursor . when the listing began . a page token, as in a list of keys
  */
 
+import type { KeyQuery } from "../../../api/query.js";
 import type { Failed, ReadOutcome } from "../../../core/coordinator/coordinator.js";
 import type { ListOutcome, ListPosition } from "../../../core/coordinator/list.js";
 import type { RangeOutcome } from "../../../core/coordinator/range.js";
@@ -20,7 +21,6 @@ import { pageToken } from "../../../util/page-token.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import type { Edge } from "../../edge/edge.js";
 import type { Account } from "../../edge/read-budget.js";
-import type { KeyQuery } from "../query.js";
 import { readPageToken } from "../routes/list.js";
 
 /** How far a listing has come. */

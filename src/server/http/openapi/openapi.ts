@@ -6,6 +6,7 @@
  */
 
 import type { ProblemCode } from "../../../api/problem.js";
+import { LEVEL_PARAMETER, type Operation, PARAMETERS } from "../../../api/query.js";
 import { EVENTS } from "../../../api/reports/events.js";
 import { jsonSchemaOf } from "../../../api/reports/fields.js";
 import { HEDGE_EXPECTED } from "../../../core/config/hedge-policy.js";
@@ -15,7 +16,6 @@ import { essenceOf } from "../../../util/json-value.js";
 import { CHANGE_PAGE } from "../feed/change-json.js";
 import { ENVELOPE_TYPE } from "../headers.js";
 import { JSON_TYPE } from "../operations.js";
-import { LEVEL_PARAMETER, type Operation, PARAMETERS } from "../query.js";
 import { ROUTES } from "../routes/admin.js";
 import { parametersOf, type Route } from "../routes/route.js";
 import {
@@ -83,7 +83,7 @@ const KEY64 = pathParameter("key", "The key's bytes in base64url without padding
 
 const LEVEL_SCHEMA = { type: "string", minLength: 1, examples: ["QUORUM", "2"] };
 
-/** The schemas of the query parameters in server/http/query.ts. */
+/** The schemas of the query parameters in api/query.ts. */
 const PARAMETER_SCHEMAS: Readonly<Record<string, Json>> = {
   sort: { type: "string", minLength: 1 },
   from: { type: "string", minLength: 1 },

@@ -4,12 +4,12 @@
  */
 
 import { badRequest, overloaded, Problem } from "../../../api/problem.js";
+import { quoted, timeoutMsOf } from "../../../api/query.js";
 import { withJsonSchema } from "../../../api/reports/fields.js";
 import * as reports from "../../../api/reports/reports.js";
 import { SETTINGS } from "../../../api/reports/settings-reports.js";
 import { LOG_LEVELS, type Log, type LogLevel } from "../../../core/ports.js";
 import { DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
-import { quoted, timeoutMsOf } from "../query.js";
 import { BACKUP_HOLD_ROUTES } from "./backup-hold.js";
 import { BUCKET_ROUTES } from "./buckets.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";

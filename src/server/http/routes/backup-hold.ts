@@ -3,9 +3,9 @@
  */
 import { createHash } from "node:crypto";
 import { badRequest } from "../../../api/problem.js";
+import { quoted } from "../../../api/query.js";
 import { flag, report, type TypeOf, text, texts } from "../../../api/reports/fields.js";
 import type { HoldOutcome } from "../../../core/node/cluster-hold.js";
-import { quoted } from "../query.js";
 import { flagParameter, type Parameter, type Route, route } from "./route.js";
 
 const HOLD = report("BackupHold", {

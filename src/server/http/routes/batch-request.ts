@@ -8,7 +8,29 @@
  * mistake is refused with its place, such as `reads[3].key`. Then no item is carried out.
  */
 
+import {
+  type Address,
+  BUCKET_NAME_EXPECTED,
+  base64Decoded,
+  base64urlDecoded,
+  isBinaryKey,
+  isBucketName,
+  keyMistake,
+} from "../../../api/address.js";
 import { limitProblem, Problem } from "../../../api/problem.js";
+import {
+  cellRefusal,
+  defaultQuery,
+  FORMER_NAMES,
+  inWordsOf,
+  type KeyQuery,
+  LEVEL_PARAMETER,
+  type Operation,
+  PARAMETERS,
+  quoted,
+  sortBytesMax,
+  sortRefusal,
+} from "../../../api/query.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchRequest } from "../../../core/coordinator/batch.js";
 import type { ReadRequest, WriteRequest } from "../../../core/coordinator/coordinator.js";
@@ -19,15 +41,6 @@ import { sentInteger, sentText } from "../../../util/sent-json.js";
 import { parseDurationMs } from "../../../util/text.js";
 import type { Edge } from "../../edge/edge.js";
 import { tableWriteRefusal } from "../../edge/table-buckets.js";
-import {
-  type Address,
-  BUCKET_NAME_EXPECTED,
-  base64Decoded,
-  base64urlDecoded,
-  isBinaryKey,
-  isBucketName,
-  keyMistake,
-} from "../address.js";
 import {
   clientContextOf,
   contentTypeToStore,
@@ -52,19 +65,6 @@ import {
   refuseWith,
 } from "../operations.js";
 import { conditionOfItem } from "../preconditions.js";
-import {
-  cellRefusal,
-  defaultQuery,
-  FORMER_NAMES,
-  inWordsOf,
-  type KeyQuery,
-  LEVEL_PARAMETER,
-  type Operation,
-  PARAMETERS,
-  quoted,
-  sortBytesMax,
-  sortRefusal,
-} from "../query.js";
 
 /** The fields that only a put may have. */
 const VALUE_FIELDS = ["value", "json", "contentType", "ttl"];

@@ -7,7 +7,8 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import { badRequest, methodNotAllowed, Problem, problemOf } from "../../../api/problem.js";
+import { BATCH_PATH, isBatch } from "../../../api/address.js";
+import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
 import type {
@@ -22,20 +23,20 @@ import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
 import { editJson, type Fields } from "../../../core/crdt/map-fields.js";
 import type { Edge } from "../../edge/edge.js";
-import { BATCH_PATH, isBatch } from "../address.js";
+import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
 import { attemptOf, contextText, idKeyOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { changedValue, isPostKind, JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
-import { withBody } from "../server/body.js";
+import { bodyEncodingRefusal, withBody } from "../server/body.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
 import { type MergedOutcome, mergeReads, siblingOf } from "../sibling-answers.js";
 import { type ParsedBatch, parseBatch } from "./batch-request.js";
 import { resultOf } from "./read-key.js";
-import { bodyEncodingRefusal, deleteOptions } from "./write-key.js";
+import { deleteOptions } from "./write-key.js";
 
 /** Answers a batch, now or later. False if the request has another path. */
 export function handleBatch(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {

@@ -2,7 +2,9 @@
  * The routes that list the buckets, and change their settings while the cluster runs.
  */
 import { isDeepStrictEqual } from "node:util";
+import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
+import { quoted } from "../../../api/query.js";
 import {
   BUCKETS,
   type BucketsReport,
@@ -23,8 +25,6 @@ import { laterRefusal } from "../../layout/altering.js";
 import { bucketReport } from "../../layout/bucket-origins.js";
 import { type ClusterView, factsOf, settingsOf } from "../../layout/cluster-view.js";
 import { conflict, decideForAll, localViewOf } from "../../layout/deciding.js";
-import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
-import { quoted } from "../query.js";
 import { mayExist } from "./generations.js";
 import { asInFile, CHANGEABLE_SETTINGS, type GivenSettings } from "./layout-parameters.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";

@@ -4,17 +4,19 @@
  *
  * A request that waits does no work. So it does not count as under way, and a node that stops answers it at once.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
-import { badRequest, methodNotAllowed, overloaded, Problem, problemOf } from "../../../api/problem.js";
+import { BUCKET_NAME_EXPECTED, changesBucket, isBucketName, splitTarget } from "../../../api/address.js";
+import { badRequest, methodNotAllowed, overloaded, Problem } from "../../../api/problem.js";
+import { type KeyQuery, parseQuery } from "../../../api/query.js";
 import type { Failed } from "../../../core/coordinator/coordinator.js";
 import type { ChangesOutcome, ChangesPage, ChangesRefusal } from "../../../core/feed/feed-api.js";
 import type { Edge } from "../../edge/edge.js";
-import { BUCKET_NAME_EXPECTED, changesBucket, isBucketName, splitTarget } from "../address.js";
+import { problemOf } from "../../edge/failure-problems.js";
 import { type ChangeJson, type ChangePageJson, changesJson } from "../feed/change-json.js";
 import { type Listing, ListingPage, listingCursor, listingIn } from "../feed/listing.js";
 import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
-import { type KeyQuery, parseQuery } from "../query.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { fail, refuse, sendProblem, sendText } from "../server/responses.js";

@@ -3,8 +3,8 @@
  * may ask for them. A browser could not send a token here.
  */
 
+import { splitTarget } from "../../../api/address.js";
 import type { Edge } from "../../edge/edge.js";
-import { splitTarget } from "../address.js";
 import { prefers } from "../headers.js";
 import { JSON_TYPE } from "../operations.js";
 import { FramedRequest } from "../server/framed-call.js";

@@ -1,14 +1,16 @@
 /**
  * `DELETE /v1/buckets/{bucket}`: drops a bucket with all its keys. core/cluster-log/drop.ts has the steps.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
+import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { DROPPED_BUCKET, type DroppedBucket } from "../../../api/reports/layout-reports.js";
 import { type ClusterState, isLater, type Position, positionOf } from "../../../core/cluster-log/state.js";
 import { awaitsFence } from "../../../core/ring/generations.js";
+import { generationOf } from "../../layout/cluster-view.js";
 import { type Decider, decide, localViewOf } from "../../layout/deciding.js";
-import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
-import { DROP_PARAMETERS, type DropQuery, generationOf, isMeant, mayExist, NONE } from "./generations.js";
+import { DROP_PARAMETERS, type DropQuery, isMeant, mayExist, NONE } from "./generations.js";
 import { type Route, type RouteCall, route } from "./route.js";
 
 /** The drop holds in any case, so the answer waits no longer for slow nodes. */

@@ -15,7 +15,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { overloaded, type Problem } from "../../../api/problem.js";
 import type { EventData, StatsEvent } from "../../../api/reports/events.js";
-import type { Edge, ReadableMeter } from "../../edge/edge.js";
+import type { Edge } from "../../edge/edge.js";
+import type { ReadableMeter } from "../../edge/request-sampler.js";
 import { RequestSampler, toThousandths, totalOf } from "../../edge/request-sampler.js";
 import { SECONDS_KEPT } from "../../survey/history.js";
 import type { Survey } from "../../survey/survey.js";

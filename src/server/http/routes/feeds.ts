@@ -2,11 +2,11 @@
  * The routes that switch the feed of a bucket on and off. changes.ts reads a feed.
  */
 
+import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { SWITCHED_FEED, type SwitchedFeed } from "../../../api/reports/layout-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { alterBucket, featuresIn } from "../../layout/altering.js";
-import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
 import { DROP_PARAMETERS, type DropQuery, isMeant, NONE } from "./generations.js";
 import { type Route, type RouteCall, route } from "./route.js";
 

@@ -2,21 +2,27 @@
  * `GET /v1/buckets/{bucket}/indexes/{index}`: the keys whose values match a query of a secondary index, page by page.
  */
 
+import {
+  addressJson,
+  BUCKET_NAME_EXPECTED,
+  base64urlDecoded,
+  isBucketName,
+  splitTarget,
+} from "../../../api/address.js";
 import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
+import { parseQuery, quoted } from "../../../api/query.js";
 import { declaredFields, type Index } from "../../../core/config/bucket-features.js";
 import { indexRefusal, parseFields } from "../../../core/config/index-definition.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { FoundItem } from "../../../core/indexes/find.js";
 import { queryFault } from "../../../core/indexes/terms.js";
-import { asBuffer, equalBytes, textOf, utf8 } from "../../../util/bytes.js";
+import { equalBytes, utf8 } from "../../../util/bytes.js";
 import { hash128 } from "../../../util/hash.js";
 import { nearestName } from "../../../util/text.js";
 import type { Edge } from "../../edge/edge.js";
-import { BUCKET_NAME_EXPECTED, base64urlDecoded, isBucketName, splitTarget } from "../address.js";
 import { contextText } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
-import { parseQuery, quoted } from "../query.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { guarded, refuse, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
@@ -119,16 +125,6 @@ function placeIn(scope: string, token: string): Uint8Array | Problem {
 
 function checksumOf(scope: string, place: Uint8Array): Uint8Array {
   return hash128(CHECKSUM_SEED, Buffer.concat([utf8(scope), place])).subarray(0, CHECKSUM_BYTES);
-}
-
-/** A key as JSON: as text if it is UTF-8, and with its sort key if it is a cell. */
-export function addressJson({ key, sort }: Pick<FoundItem, "key" | "sort">) {
-  const text = textOf(key);
-  return {
-    key: text,
-    key64: text === undefined ? asBuffer(key).toString("base64url") : undefined,
-    sort: sort.length === 0 ? undefined : asBuffer(sort).toString(),
-  };
 }
 
 /** An item as JSON, with all its siblings if it has several. */

@@ -3,15 +3,15 @@
  * that names none means the generation that the node knew when it read the request.
  */
 
+import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
+import { quoted } from "../../../api/query.js";
 import { GENERATIONS } from "../../../api/reports/layout-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { mayBeLate } from "../../edge/caller-watch.js";
 import { featuresIn } from "../../layout/altering.js";
-import { type ClusterView, factsOf } from "../../layout/cluster-view.js";
+import { type ClusterView, factsOf, generationOf } from "../../layout/cluster-view.js";
 import { freshViewOf } from "../../layout/deciding.js";
-import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
-import { quoted } from "../query.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 export interface DropQuery {
@@ -64,12 +64,6 @@ export const GENERATIONS_ROUTE: Route = route({
 
 /** The generation of what does not exist. A drop that names it drops nothing. */
 export const NONE = 0;
-const FIRST = 1;
-
-/** The generation of a bucket: the step of the topology at which it began. One that only writes have made counts too. */
-export function generationOf({ topology }: ClusterState, bucket: string): number {
-  return topology.drops?.generations.get(bucket)?.step ?? FIRST;
-}
 
 export function mayExist(view: ClusterView, bucket: string): boolean {
   const { state, config, reports } = view;

@@ -2,6 +2,7 @@
  * The routes that list, create and drop secondary indexes. find.ts queries one.
  */
 
+import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { CHANGED_INDEX, type ChangedIndex, INDEXES } from "../../../api/reports/index-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
@@ -9,7 +10,6 @@ import { indexesFault, indexFault } from "../../../core/config/index-definition.
 import { alterBucket, featuresIn } from "../../layout/altering.js";
 import { settingsOf } from "../../layout/cluster-view.js";
 import { conflict } from "../../layout/deciding.js";
-import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
 import { noSuchIndex } from "./find.js";
 import { DROP_PARAMETERS, type DropQuery, isMeant, NONE } from "./generations.js";
 import { bucketParameter, type Parameter, type Route, type RouteCall, route } from "./route.js";

@@ -4,9 +4,9 @@
  * They bypass Express, which would decode the path and is ten times slower.
  */
 
+import { keyAddress, splitTarget } from "../../../api/address.js";
 import { methodNotAllowed, Problem } from "../../../api/problem.js";
 import type { Edge } from "../../edge/edge.js";
-import { keyAddress, splitTarget } from "../address.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
 import { refuse } from "../server/responses.js";
 import { read } from "./read-key.js";

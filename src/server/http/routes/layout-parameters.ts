@@ -2,12 +2,12 @@
  * The parameters of the routes that change the cluster.
  */
 
+import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, type Problem } from "../../../api/problem.js";
+import { quoted } from "../../../api/query.js";
 import { type Changeable, NO_TTL } from "../../../core/config/bucket-overrides.js";
 import type { Replication } from "../../../core/config/cluster.js";
-import { BUCKET_NAME_EXPECTED, isBucketName } from "../address.js";
 import { NAME_SCHEMA } from "../openapi/schemas.js";
-import { quoted } from "../query.js";
 import type { Parameter } from "./route.js";
 
 const NAME_EXPECTED = "1 to 64 of A-Z a-z 0-9 _ . -";

@@ -3,6 +3,7 @@
  */
 
 import { badRequest, Problem } from "../../../api/problem.js";
+import { quoted } from "../../../api/query.js";
 import { LAYOUT, type LayoutReport, MEMBERS, PLAN } from "../../../api/reports/layout-reports.js";
 import { indispensable } from "../../../core/cluster-log/next-command.js";
 import { type Command, isBeingRemoved } from "../../../core/cluster-log/state.js";
@@ -19,7 +20,6 @@ import { awaitNewNodes, conflict, decide, freshViewOf, localViewOf } from "../..
 import { deadOf, planOf } from "../../layout/plan.js";
 import { statusOf } from "../../layout/status.js";
 import { COUNT_SCHEMA } from "../openapi/schemas.js";
-import { quoted } from "../query.js";
 import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "./layout-parameters.js";
 import { type Route, type RouteCall, route } from "./route.js";
 

@@ -3,15 +3,15 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { base64urlDecoded, bucketAddress, splitTarget } from "../../../api/address.js";
 import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
+import { parseQuery } from "../../../api/query.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { orderedToken } from "../../../core/replica/rows.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken, positionIn } from "../../../util/page-token.js";
 import type { Edge } from "../../edge/edge.js";
-import { base64urlDecoded, bucketAddress, splitTarget } from "../address.js";
-import { parseQuery } from "../query.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { guarded, refuse, sendText } from "../server/responses.js";
 import { sendFailure } from "./read-key.js";

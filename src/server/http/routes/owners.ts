@@ -2,13 +2,13 @@
  * Routes about the owners of a key: who they are, and what each of them holds.
  */
 
+import { reportAddress } from "../../../api/address.js";
 import { overloaded, Problem } from "../../../api/problem.js";
+import { cellRefusal, sortBytesMax, sortRefusal, timeoutMsOf } from "../../../api/query.js";
 import { OWNERS, REPLICAS, type ReplicasReport } from "../../../api/reports/reports.js";
 import { asBuffer, utf8 } from "../../../util/bytes.js";
 import { NO_ROOM } from "../../edge/read-budget.js";
-import { reportAddress } from "../address.js";
 import { DURATION_SCHEMA } from "../openapi/schemas.js";
-import { cellRefusal, sortBytesMax, sortRefusal, timeoutMsOf } from "../query.js";
 import { type Route, route } from "./route.js";
 
 /** The routes about the owners of a key. Each has a second form with the key in base64url: see address.ts. */

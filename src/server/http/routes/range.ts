@@ -4,7 +4,10 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
+import { type Address, partitionAddress, splitTarget } from "../../../api/address.js";
 import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
+import { type KeyQuery, parseQuery, quoted } from "../../../api/query.js";
+import { ownersCount } from "../../../core/config/cluster.js";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { readLevelBefore } from "../../../core/coordinator/quorum.js";
 import type { LivingCell, RangeOutcome } from "../../../core/coordinator/range.js";
@@ -13,12 +16,10 @@ import { asBuffer, compareBytes } from "../../../util/bytes.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import type { Edge } from "../../edge/edge.js";
 import { tableWriteRefusal } from "../../edge/table-buckets.js";
-import { type Address, partitionAddress, splitTarget } from "../address.js";
 import { addTiming, contextText } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
-import { type KeyQuery, ownersCount, parseQuery, quoted } from "../query.js";
 import { hasBody } from "../server/body.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
 import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";

@@ -6,14 +6,16 @@
 
 import { hash } from "node:crypto";
 import { performance } from "node:perf_hooks";
-import { Problem, problemOf } from "../../../api/problem.js";
+import type { Address } from "../../../api/address.js";
+import { viewOfPart } from "../../../api/collection-parts.js";
+import { Problem } from "../../../api/problem.js";
+import type { KeyQuery } from "../../../api/query.js";
 import type { Failure, ReadOutcome } from "../../../core/coordinator/coordinator.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import { type Content, hasValue } from "../../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
-import type { Address } from "../address.js";
-import { viewOfPart } from "../collection-parts.js";
+import { problemOf } from "../../edge/failure-problems.js";
 import { expiryText } from "../expiry.js";
 import {
   acceptsEnvelope,
@@ -26,7 +28,6 @@ import {
   tookMs,
 } from "../headers.js";
 import { unmetStatus } from "../preconditions.js";
-import type { KeyQuery } from "../query.js";
 import { rememberingParser } from "../repeated-query.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
 import { guarded, sendProblem, sendTogether } from "../server/responses.js";

@@ -9,25 +9,23 @@
  *       handle: ({ edge }) => edge.reports.hints(),
  *     })
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ZodType } from "zod";
+import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../../../api/address.js";
 import { badRequest, Problem, type ProblemCode } from "../../../api/problem.js";
+import { quoted } from "../../../api/query.js";
 import type { TypeOf } from "../../../api/reports/fields.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Log } from "../../../core/ports.js";
 import type { CallerWatch } from "../../edge/caller-watch.js";
 import type { Edge } from "../../edge/edge.js";
-import type { Role } from "../../edge/tokens.js";
+import type { RequiredRole } from "../../edge/tokens.js";
 import type { Survey } from "../../survey/survey.js";
-import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../address.js";
 import { COUNT_SCHEMA, type Json } from "../openapi/schemas.js";
-import { quoted } from "../query.js";
 import type { Events } from "./events.js";
 import type { Subscriptions } from "./subscriptions.js";
-
-/** The role that a route needs. With `anyone` no token is needed, and with `token` any valid one is enough. */
-export type RequiredRole = Role | "anyone" | "token";
 
 /** A parameter of the query. */
 export interface Parameter<Value> {

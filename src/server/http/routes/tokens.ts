@@ -9,6 +9,7 @@
  */
 
 import { badRequest, overloaded, Problem } from "../../../api/problem.js";
+import { quoted } from "../../../api/query.js";
 import { CREATED_TOKEN, REVOKED_TOKEN, TOKENS } from "../../../api/reports/reports.js";
 import { YEAR_MS } from "../../../core/config/limits.js";
 import { durationText, parseDurationMs } from "../../../util/text.js";
@@ -24,7 +25,6 @@ import {
   tokenLine,
 } from "../../edge/tokens.js";
 import { DURATION_SCHEMA, NAME_SCHEMA } from "../openapi/schemas.js";
-import { quoted } from "../query.js";
 import { type Route, route } from "./route.js";
 
 /** The longest life of a token. Its expiry is written as a date of RFC 3339, whose year has four digits. */

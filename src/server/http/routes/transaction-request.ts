@@ -5,7 +5,9 @@
  *      "checks": [{"bucket": "teams", "key": "red", "ifVersion": "…"}]}
  */
 import { createHash } from "node:crypto";
+import { isBucketName } from "../../../api/address.js";
 import { Problem } from "../../../api/problem.js";
+import { quoted } from "../../../api/query.js";
 import {
   TRANSACTION_KEYS_MAX,
   type TransactionCheck,
@@ -18,7 +20,6 @@ import type { ChangeId } from "../../../core/crdt/operation.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
 import { sentText } from "../../../util/sent-json.js";
 import type { Edge } from "../../edge/edge.js";
-import { isBucketName } from "../address.js";
 import { keepRefusal } from "../expiry.js";
 import { hasJson, type ValueForm, valueFormIn, withJsonBytes } from "../json-values.js";
 import {
@@ -32,7 +33,6 @@ import {
   refuseWith,
 } from "../operations.js";
 import { conditionOfItem, withIfExists } from "../preconditions.js";
-import { quoted } from "../query.js";
 import { BatchParser } from "./batch-request.js";
 
 /** Either `reads` is empty, or both `writes` and `checks` are. */

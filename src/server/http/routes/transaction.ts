@@ -6,7 +6,8 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import { badRequest, limitProblem, methodNotAllowed, Problem, problemOf } from "../../../api/problem.js";
+import { splitTarget, TRANSACTION_PATH } from "../../../api/address.js";
+import { badRequest, limitProblem, methodNotAllowed, Problem } from "../../../api/problem.js";
 import type {
   FailedItem,
   TransactionKey,
@@ -17,21 +18,20 @@ import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { withFields } from "../../../util/with-fields.js";
 import type { Edge } from "../../edge/edge.js";
-import { splitTarget, TRANSACTION_PATH } from "../address.js";
+import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries } from "../expiry.js";
 import { attemptOf, contextText, idKeyOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
-import { withBody } from "../server/body.js";
+import { bodyEncodingRefusal, withBody } from "../server/body.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
 import { siblingOf } from "../sibling-answers.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
 import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
-import { bodyEncodingRefusal } from "./write-key.js";
 
 const US_PER_MS = 1000;
 

@@ -4,14 +4,15 @@
 
 import type { IncomingHttpHeaders } from "node:http";
 import { performance } from "node:perf_hooks";
+import type { Address } from "../../../api/address.js";
 import { badRequest, Problem } from "../../../api/problem.js";
+import { type KeyQuery, parseQuery } from "../../../api/query.js";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Op } from "../../../core/crdt/operation.js";
 import type { Edge } from "../../edge/edge.js";
 import { tableWriteRefusal } from "../../edge/table-buckets.js";
-import type { Address } from "../address.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries, keepRefusal } from "../expiry.js";
 import {
@@ -39,9 +40,8 @@ import {
   typeRefusal,
 } from "../operations.js";
 import { conditionalWriteRefusal, conditionOf } from "../preconditions.js";
-import { type KeyQuery, parseQuery } from "../query.js";
 import { rememberingParser } from "../repeated-query.js";
-import { hasBody, saysNothing, UNWANTED_BODY, withBody } from "../server/body.js";
+import { bodyEncodingRefusal, hasBody, saysNothing, UNWANTED_BODY, withBody } from "../server/body.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
 import { guarded, sendTogether } from "../server/responses.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
@@ -204,24 +204,6 @@ function answerChanged(
 }
 
 const NO_STORE = ["Cache-Control", "no-store", "X-Content-Type-Options", "nosniff"];
-
-/** Refuses a body that would not be stored as it was sent. */
-export function bodyEncodingRefusal(headers: IncomingHttpHeaders): Problem | undefined {
-  const coding = headers["content-encoding"];
-  if (coding !== undefined && coding.toLowerCase() !== "identity") {
-    return new Problem(
-      "unsupported-media-type",
-      "Content-Encoding is not stored with a value; send the bytes without it",
-    );
-  }
-  const transfer = headers["transfer-encoding"];
-  if (transfer !== undefined && transfer.toLowerCase() !== "chunked") {
-    return new Problem("not-built", "the only Transfer-Encoding is chunked");
-  }
-  if (headers["content-range"] !== undefined)
-    return badRequest("a PUT replaces the whole value; it has no Content-Range");
-  return undefined;
-}
 
 /** Options of a write that its headers give. */
 interface HeaderOptions extends Pick<WriteRequest, "context" | "sawNothing" | "takesLatest" | "attempt" | "condition"> {

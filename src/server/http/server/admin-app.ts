@@ -4,19 +4,20 @@
  * Unknown paths and errors end in `onUnserved`. So no client gets Express's own error pages, which are HTML and may
  * show a stack trace.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import express, { type Express } from "express";
 import helmet from "helmet";
+import { splitTarget } from "../../../api/address.js";
 import { badRequest, methodNotAllowed, NO_SUCH_PATH, Problem } from "../../../api/problem.js";
-import { afterNextPoll } from "../../edge/admission.js";
 import { watchCaller } from "../../edge/caller-watch.js";
 import type { Edge } from "../../edge/edge.js";
 import { permissionFor } from "../access-rules.js";
-import { splitTarget } from "../address.js";
 import { openApi } from "../openapi/openapi.js";
 import { ROUTES } from "../routes/admin.js";
 import { ANSWERED, patternOf, queryOf, type Route, type RouteCall, type Services, subjectOf } from "../routes/route.js";
 import { hasBody, readBody, saysNothing, UNWANTED_BODY } from "./body.js";
+import { afterNextPoll } from "./http-admission.js";
 import { refuse, sendJson, sendText } from "./responses.js";
 
 /** The handler of all requests that are not about data. */

@@ -3,7 +3,7 @@
  */
 
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
-import { Problem } from "../../../api/problem.js";
+import { badRequest, Problem } from "../../../api/problem.js";
 import { asBuffer, NO_BYTES } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
 import { FramedRequest } from "./framed-call.js";
@@ -157,3 +157,21 @@ export class Pieces {
 
 /** "close" always follows the error of a broken connection. Without a listener the error would end the process. */
 function ignore(): void {}
+
+/** Refuses a body that would not be stored as it was sent. */
+export function bodyEncodingRefusal(headers: IncomingHttpHeaders): Problem | undefined {
+  const coding = headers["content-encoding"];
+  if (coding !== undefined && coding.toLowerCase() !== "identity") {
+    return new Problem(
+      "unsupported-media-type",
+      "Content-Encoding is not stored with a value; send the bytes without it",
+    );
+  }
+  const transfer = headers["transfer-encoding"];
+  if (transfer !== undefined && transfer.toLowerCase() !== "chunked") {
+    return new Problem("not-built", "the only Transfer-Encoding is chunked");
+  }
+  if (headers["content-range"] !== undefined)
+    return badRequest("a PUT replaces the whole value; it has no Content-Range");
+  return undefined;
+}

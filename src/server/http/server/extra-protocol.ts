@@ -4,31 +4,11 @@
  * node:http reports bytes that are no HTTP as an error. If these are a connection's first and the extra protocol
  * recognizes them, it gets the connection. So HTTP pays nothing for it.
  */
+
 import type { Socket } from "node:net";
-import type { Admission } from "../../edge/admission.js";
 import type { Edge } from "../../edge/edge.js";
+import type { ExtraConnection, ExtraProtocol, SharedServices } from "../../edge/extra-protocol.js";
 import type { Connections } from "./connections.js";
-
-/** What the HTTP server shares with the extra protocol. */
-export interface SharedServices {
-  readonly edge: Edge;
-  readonly admission: Pick<Admission, "enter" | "leave">;
-}
-
-interface ExtraConnection {
-  onData(chunk: Buffer): void;
-  /** Finishes the requests under way, takes no more, and ends. */
-  leave(): void;
-}
-
-export interface ExtraProtocol {
-  recognizes(first: Buffer): boolean;
-  /** Encodes an error in this protocol, for a connection that is not served. */
-  refusal(sentence: string): string;
-  serve(socket: Socket): ExtraConnection;
-  /** Frees what the protocol holds, once its last connection has ended. */
-  close(): void;
-}
 
 export class ExtraConnections {
   private readonly open = new Map<Socket, ExtraConnection | undefined>();

@@ -4,8 +4,8 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Address } from "../../../api/address.js";
 import type { Edge } from "../../edge/edge.js";
-import type { Address } from "../address.js";
 import type { FramedAnswer, FramedRequest } from "./framed-call.js";
 
 export type HttpRequest = IncomingMessage | FramedRequest;

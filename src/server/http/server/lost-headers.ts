@@ -6,10 +6,10 @@
  * condition, its content type and its idempotency key, and would do something else than its caller meant.
  */
 
+import { hasKeysInBody } from "../../../api/address.js";
 import { badRequest, type Problem } from "../../../api/problem.js";
 import type { Log } from "../../../core/ports.js";
 import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
-import { hasKeysInBody } from "../address.js";
 import { typeRefusal } from "../operations.js";
 import type { HttpRequest } from "./http-call.js";
 

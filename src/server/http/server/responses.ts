@@ -7,13 +7,11 @@
  */
 
 import type { IncomingMessage } from "node:http";
-import type { Socket } from "node:net";
+import { hasKeysInBody } from "../../../api/address.js";
 import type { Problem } from "../../../api/problem.js";
-import type { Limits } from "../../../core/config/limits.js";
-import type { Meter } from "../../../core/ports.js";
 import { BODY_BYTES_MAX, type ErrorAnswer, errorAnswer, isDynamoRequest, wireErrorOf } from "../../dynamodb/wire.js";
 import type { Edge } from "../../edge/edge.js";
-import { hasKeysInBody } from "../address.js";
+import { outputOf } from "./answer-batch.js";
 import { FramedAnswer, FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 
@@ -182,150 +180,4 @@ function textHeaders(type: string, text: string | Uint8Array): string[] {
     "Cache-Control",
     "no-store",
   ];
-}
-
-interface PendingAnswer {
-  readonly response: HttpResponse;
-  readonly body: Uint8Array | string | undefined;
-}
-
-/**
- * Batching of answers: those of one turn of the event loop are written together, in its check phase.
- *
- * The loop first polls all sockets, then comes the check phase. To write each answer as soon as it is known would
- * switch between reading and writing for each request. This way the node reads many requests, then writes many answers.
- * A lone answer is not delayed, because the check phase is next.
- */
-export class AnswerBatch {
-  private answers: PendingAnswer[] = [];
-
-  constructor(private readonly backPressure: BackPressure) {}
-
-  /** Ends the answer within this turn of the loop. */
-  end(response: HttpResponse, body: Uint8Array | string | undefined): void {
-    if (this.answers.length === 0) setImmediate(() => this.release());
-    this.answers.push({ response, body });
-  }
-
-  private release(): void {
-    const { answers } = this;
-    this.answers = [];
-    for (const { response, body } of answers) {
-      response.end(body);
-      this.backPressure.add(outputOf(response));
-    }
-  }
-}
-
-/**
- * What holds the bytes that a client has not read: a response of node:http, or a connection that all its answers share.
- */
-interface BufferedOutput {
-  readonly req: { readonly socket: Socket };
-  readonly writableLength: number;
-}
-
-function outputOf(response: HttpResponse): BufferedOutput {
-  return response instanceof FramedAnswer ? response.connection : response;
-}
-
-/** Answers with fewer unread bytes are ignored: they will fit into the buffers of the sockets soon. */
-const LEAST_BYTES = 16 * 1024;
-
-/** A client that has taken no byte for so long has stalled. */
-const STALL_MS = 1000;
-/** The sums of unread bytes are used for so long before they are counted anew. */
-const RECOUNT_MS = 5;
-
-/** How far a client has read, and since when. */
-interface Progress {
-  sentBytes: number;
-  sinceMs: number;
-}
-
-/**
- * Back-pressure: limits the memory for answers that clients do not read.
- *
- * Answers that are being read count toward the budget of reads (read-budget.ts), so a node fetches no faster than its
- * clients read. Those of stalled clients do not, or one such client would stop all large reads. Instead, all unread
- * answers together have a limit. Beyond it, connections are closed: the stalled ones first, and among those the one with
- * the oldest answer. That client may connect again.
- */
-export class BackPressure {
-  /** Unread answers, the oldest first. Those that were read meanwhile are removed at the next count. */
-  private readonly answers = new Map<BufferedOutput, Progress>();
-  private countedMs = 0;
-  private flowing = 0;
-
-  constructor(
-    private readonly meter: Meter,
-    private readonly limits: Pick<Limits, "answerBytesPendingMax">,
-  ) {}
-
-  /** The unread bytes of the clients that have not stalled. */
-  get flowingBytes(): number {
-    if (this.answers.size > 0 && performance.now() - this.countedMs > RECOUNT_MS) this.count();
-    return this.flowing;
-  }
-
-  /** Counts an answer that was written to its end. */
-  add(answer: BufferedOutput): void {
-    if (bytesLeft(answer) < LEAST_BYTES) return;
-    if (!this.answers.has(answer)) this.answers.set(answer, { sentBytes: -1, sinceMs: performance.now() });
-    let excess = this.count() - this.limits.answerBytesPendingMax;
-    if (excess <= 0) return;
-    const all = [...this.answers.keys()];
-    const stalled = all.filter((each) => each !== answer && this.hasStalled(each));
-    for (const slow of new Set([...stalled, ...all.filter((each) => each !== answer)])) {
-      if (excess <= 0) return;
-      excess -= bytesLeft(slow);
-      this.cut(slow);
-    }
-  }
-
-  hasStalled(answer: BufferedOutput): boolean {
-    return this.countedMs - (this.answers.get(answer)?.sinceMs ?? this.countedMs) > STALL_MS;
-  }
-
-  cut(answer: BufferedOutput): void {
-    this.answers.delete(answer);
-    this.meter.count("murmur_answers_cut_total");
-    answer.req.socket.destroy();
-    if (this.answers.size === 0) this.flowing = 0;
-  }
-
-  /** Returns all unread bytes, and notes how many of them are flowing. */
-  private count(): number {
-    this.countedMs = performance.now();
-    this.flowing = 0;
-    let bytes = 0;
-    for (const [answer, progress] of this.answers) {
-      const left = bytesLeft(answer);
-      if (left === 0) this.answers.delete(answer);
-      const sentBytes = sentBytesOf(answer.req.socket);
-      if (sentBytes !== progress.sentBytes) progress.sinceMs = this.countedMs;
-      progress.sentBytes = sentBytes;
-      if (!this.hasStalled(answer)) this.flowing += left;
-      bytes += left;
-    }
-    return bytes;
-  }
-}
-
-function bytesLeft(answer: BufferedOutput): number {
-  return answer.req.socket.destroyed ? 0 : answer.writableLength;
-}
-
-interface SocketHandle {
-  readonly bytesWritten?: number;
-  readonly writeQueueSize?: number;
-  /** The TCP connection below TLS. */
-  readonly _parent?: SocketHandle;
-}
-
-/** The bytes that the system has taken from a socket. Its public counts stand still until a whole write has ended. */
-function sentBytesOf(socket: Socket): number {
-  const handle = (socket as { _handle?: SocketHandle | null })._handle;
-  const { bytesWritten = 0, writeQueueSize = 0 } = handle?._parent ?? handle ?? {};
-  return bytesWritten - writeQueueSize;
 }

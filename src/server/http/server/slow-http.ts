@@ -2,11 +2,11 @@
  * Describes slow requests over HTTP and in frames. Their targets are parsed again, so that fast ones need not keep anything.
  */
 import { performance } from "node:perf_hooks";
+import { hasKeysInBody, isBucketName, keyAddress, partitionAddress, splitTarget } from "../../../api/address.js";
 import { Problem } from "../../../api/problem.js";
 import type { NamedKey, RequestScope } from "../../../core/node/request-scope.js";
 import { parseDurationMs } from "../../../util/text.js";
 import type { Edge } from "../../edge/edge.js";
-import { hasKeysInBody, isBucketName, keyAddress, partitionAddress, splitTarget } from "../address.js";
 import { FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 

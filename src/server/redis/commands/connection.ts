@@ -2,7 +2,7 @@
  * Commands about the connection and the node: what clients send when they connect, and the choice of levels.
  */
 
-import { ownersCount } from "../../http/query.js";
+import { ownersCount } from "../../../core/config/cluster.js";
 import { integer, options, SYNTAX, wrongCount } from "../arguments.js";
 import type { Args, Commands } from "../command.js";
 import { DEFAULT_LEVELS, levelsIn } from "../levels.js";

@@ -6,12 +6,12 @@
  */
 
 import { setTimeout as pause } from "node:timers/promises";
+import { ownersCount } from "../../../core/config/cluster.js";
 import type { Level } from "../../../core/config/limits.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { matchesGlob } from "../../../util/glob.js";
 import { STOOD_STILL } from "../../edge/caller-watch.js";
 import { Claim } from "../../edge/read-budget.js";
-import { ownersCount } from "../../http/query.js";
 import { SYNTAX } from "../arguments.js";
 import { type Args, type Commands, REPLACES, type Step } from "../command.js";
 import { replicasAt } from "../levels.js";

@@ -4,10 +4,10 @@
  * The answer is `{"found": …, "value": …}` with the status 200, also for a key without a value: it is an empty collection.
  */
 
-import { badRequest, Problem } from "../../api/problem.js";
-import type { BucketConfig } from "../../core/config/cluster.js";
-import type { View } from "../../core/crdt/lattice.js";
-import { utf8 } from "../../util/bytes.js";
+import type { BucketConfig } from "../core/config/cluster.js";
+import type { View } from "../core/crdt/lattice.js";
+import { utf8 } from "../util/bytes.js";
+import { badRequest, Problem } from "./problem.js";
 
 export type CollectionPart =
   | { readonly kind: "has"; readonly elements: readonly string[] }

@@ -9,9 +9,9 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { badRequest, Problem } from "../../api/problem.js";
-import { newBytes, textOf } from "../../util/bytes.js";
-import { unmarkedBytes } from "../../util/redis-keys.js";
+import { asBuffer, newBytes, textOf } from "../util/bytes.js";
+import { unmarkedBytes } from "../util/redis-keys.js";
+import { badRequest, Problem } from "./problem.js";
 
 const PERCENT = 0x25;
 const PLUS = 0x2b;
@@ -191,4 +191,14 @@ export function isInsideBucket(target: string): boolean {
   if (!target.startsWith(BUCKETS_PREFIX)) return false;
   const end = target.indexOf("/", BUCKETS_PREFIX.length);
   return end >= 0 && target.lastIndexOf("?", end) < 0;
+}
+
+/** A key as JSON: as text if it is UTF-8, and with its sort key if it is a cell. */
+export function addressJson({ key, sort }: { readonly key: Uint8Array; readonly sort: Uint8Array }) {
+  const text = textOf(key);
+  return {
+    key: text,
+    key64: text === undefined ? asBuffer(key).toString("base64url") : undefined,
+    sort: sort.length === 0 ? undefined : asBuffer(sort).toString(),
+  };
 }

@@ -5,17 +5,17 @@
  * at night.
  */
 
-import { badRequest, limitProblem, Problem } from "../../api/problem.js";
-import { NO_TTL } from "../../core/config/bucket-overrides.js";
-import type { BucketConfig, Hedge, Replication } from "../../core/config/cluster.js";
-import { HEDGE_EXPECTED, parseHedgePolicy } from "../../core/config/hedge-policy.js";
-import { LEVEL_NAMES, type Level, type Limits, READ_LEVEL_NAMES } from "../../core/config/limits.js";
-import { type IndexQuery, isFieldValue } from "../../core/indexes/terms.js";
-import { utf8 } from "../../util/bytes.js";
-import { nearestName, parseDurationMs } from "../../util/text.js";
+import { NO_TTL } from "../core/config/bucket-overrides.js";
+import type { BucketConfig, Hedge } from "../core/config/cluster.js";
+import { ownersCount } from "../core/config/cluster.js";
+import { HEDGE_EXPECTED, parseHedgePolicy } from "../core/config/hedge-policy.js";
+import { LEVEL_NAMES, type Level, type Limits, READ_LEVEL_NAMES } from "../core/config/limits.js";
+import { type IndexQuery, isFieldValue } from "../core/indexes/terms.js";
+import { utf8 } from "../util/bytes.js";
+import { nearestName, parseDurationMs } from "../util/text.js";
 import { decodedQueryText, keyMistake } from "./address.js";
 import { type CollectionPart, withPart } from "./collection-parts.js";
-import { ONLY_AGREED } from "./preconditions.js";
+import { badRequest, limitProblem, ONLY_AGREED, Problem } from "./problem.js";
 
 function isOfRange(operation: string): boolean {
   return operation === "range" || operation === "range-delete";
@@ -53,12 +53,6 @@ export function sortRefusal(sort: Uint8Array, bytesMax: number, name = "sort"): 
 }
 
 const LEVEL_BY_NAME: ReadonlyMap<string, Level> = new Map(LEVEL_NAMES.map((name) => [name, name]));
-
-/** How many owners a key has: N, or the sum over all datacenters. */
-export function ownersCount(replication: Replication): number {
-  if (typeof replication === "number") return replication;
-  return Object.values(replication).reduce((sum, count) => sum + count, 0);
-}
 
 /** The consistency level in `text`: a name in any case, or a number from 1 to `owners`. */
 function parseLevel(text: string, owners: number): Level | undefined {

@@ -1,0 +1,41 @@
+/**
+ * Batching of answers: those of one turn of the event loop are written together, in its check phase.
+ *
+ * The loop first polls all sockets, then comes the check phase. To write each answer as soon as it is known would
+ * switch between reading and writing for each request. This way the node reads many requests, then writes many answers.
+ * A lone answer is not delayed, because the check phase is next.
+ */
+
+import type { BackPressure, BufferedOutput } from "../../edge/back-pressure.js";
+import { FramedAnswer } from "./framed-call.js";
+import type { HttpResponse } from "./http-call.js";
+
+interface PendingAnswer {
+  readonly response: HttpResponse;
+  readonly body: Uint8Array | string | undefined;
+}
+
+export class AnswerBatch {
+  private answers: PendingAnswer[] = [];
+
+  constructor(private readonly backPressure: BackPressure) {}
+
+  /** Ends the answer within this turn of the loop. */
+  end(response: HttpResponse, body: Uint8Array | string | undefined): void {
+    if (this.answers.length === 0) setImmediate(() => this.release());
+    this.answers.push({ response, body });
+  }
+
+  private release(): void {
+    const { answers } = this;
+    this.answers = [];
+    for (const { response, body } of answers) {
+      response.end(body);
+      this.backPressure.add(outputOf(response));
+    }
+  }
+}
+
+export function outputOf(response: HttpResponse): BufferedOutput {
+  return response instanceof FramedAnswer ? response.connection : response;
+}
