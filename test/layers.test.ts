@@ -36,6 +36,16 @@ const CORE_ROWS = [
   ["agreement", "feed", "indexes"],
   ["node"],
 ];
+/** The protocols of clients. They meet in server/edge/, and only the start of a node knows them all. */
+const PROTOCOLS = ["server/http/", "server/redis/", "server/dynamodb/"];
+/** DynamoDB's API runs on top of HTTP. These are the only imports by which one protocol knows another. */
+const ON_TOP_OF_HTTP: [from: RegExp, to: RegExp][] = [
+  [
+    /^server\/dynamodb\/(endpoint|service|call)\.ts$/,
+    /^server\/http\/server\/(body|http-call|http-edge|responses)\.js$/,
+  ],
+  [/^server\/http\/server\//, /^server\/dynamodb\/(endpoint|wire)\.js$/],
+];
 /** The simulator runs these folders, so the world reaches them only through core/ports.ts. */
 const PURE = ["core", "sim", "util"];
 const PURE_PACKAGES = ["murmurhash3js", "node:zlib"];
@@ -44,6 +54,12 @@ const IMPURE =
 
 const partOf = (path: string) => (path.split("/")[1] ?? "").replace(/\.[jt]s$/, "");
 const rowOf = (path: string) => CORE_ROWS.findIndex((row) => row.includes(partOf(path)));
+
+function mayImportInServer(file: string, path: string): boolean {
+  const protocol = PROTOCOLS.find((folder) => path.startsWith(folder));
+  if (protocol === undefined || file.startsWith(protocol) || file === "server/start.ts") return true;
+  return ON_TOP_OF_HTTP.some(([from, to]) => from.test(file) && to.test(path));
+}
 
 /** `file` is a path below src/. */
 function faultsOf(file: string, text: string): string[] {
@@ -58,7 +74,10 @@ function faultsOf(file: string, text: string): string[] {
       return PURE.includes(top) ? PURE_PACKAGES.includes(target) : top !== "web" || !target.startsWith("node:");
     }
     const path = posix.join(posix.dirname(file), target);
+    // The client's package has no zod, so it takes only types from the contract.
+    if (top === "client" && path.startsWith("api/")) return statement.startsWith("import type ");
     if (!path.startsWith(`${top}/`)) return allowed.some((folder) => path.startsWith(`${folder}/`));
+    if (top === "server") return mayImportInServer(file, path);
     return top !== "core" || partOf(path) === partOf(file) || rowOf(path) < rowOf(file);
   };
   const faults = [...text.matchAll(/(?:^(?:import|export) [^";]*?from |^import |\bimport\(\s*)"([^"]+)"/gm)]
@@ -90,6 +109,13 @@ test("the rule finds imports that go up or sideways, unknown folders, and the wo
     ["core/repair/a.ts", 'import type {\n  Write,\n} from "../coordinator/write.js";'],
     ["sim/a.ts", 'import "../server/start.js";'],
     ["client/a.ts", 'const { Node } = await import("../core/node/node.js");'],
+    ["client/a.ts", 'import { PROBLEMS } from "../api/problem.js";'],
+    ["api/a.ts", 'import type { Edge } from "../server/edge/edge.js";'],
+    ["server/edge/a.ts", 'import type { HttpRequest } from "../http/server/http-call.js";'],
+    ["server/layout/a.ts", 'import type { RouteCall } from "../http/routes/route.js";'],
+    ["server/redis/a.ts", 'import { refuse } from "../http/server/responses.js";'],
+    ["server/dynamodb/service.ts", 'import { read } from "../http/routes/read-key.js";'],
+    ["server/http/routes/a.ts", 'import { targetOf } from "../../dynamodb/wire.js";'],
     ["core/ring/a.ts", 'import { readFileSync } from "node:fs";'],
     ["web/a.ts", 'import { start } from "#built/server/start.js";'],
     ["web/parts/a.ts", 'import { list } from "../../util/words.js";'],

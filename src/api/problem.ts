@@ -169,3 +169,10 @@ export const RETRY_AFTER = ["Retry-After", "1"];
 export const ONLY_AGREED =
   "is for keys of a bucket with `writes: agreed`: elsewhere two replicas could decide differently. " +
   "A bucket that has held a key cannot become one, so make a new one: `murmur bucket create NAME --writes agreed`";
+
+const ECHO_CHARACTERS_MAX = 40;
+
+/** A text that a client has sent, in quotes. A long one is cut. */
+export function quoted(text: string): string {
+  return JSON.stringify(text.length <= ECHO_CHARACTERS_MAX ? text : `${text.slice(0, ECHO_CHARACTERS_MAX)}…`);
+}

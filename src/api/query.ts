@@ -15,7 +15,7 @@ import { utf8 } from "../util/bytes.js";
 import { nearestName, parseDurationMs } from "../util/text.js";
 import { decodedQueryText, keyMistake } from "./address.js";
 import { type CollectionPart, withPart } from "./collection-parts.js";
-import { badRequest, limitProblem, ONLY_AGREED, Problem } from "./problem.js";
+import { badRequest, limitProblem, ONLY_AGREED, Problem, quoted } from "./problem.js";
 
 function isOfRange(operation: string): boolean {
   return operation === "range" || operation === "range-delete";
@@ -575,15 +575,8 @@ function takeHedge(query: KeyQuery, value: string, bucket: BucketConfig): Proble
   return undefined;
 }
 
-/** A text that a client has sent, in quotes. A long one is cut. */
-export function quoted(text: string): string {
-  return JSON.stringify(text.length <= ECHO_CHARACTERS_MAX ? text : `${text.slice(0, ECHO_CHARACTERS_MAX)}…`);
-}
-
 /** The most keys or cells on a page if the request has no `limit`. */
 const PAGE_ITEMS_DEFAULT = 100;
 
 /** The longest wait for changes. Most proxies give up a request that is silent for longer. */
 const WAIT_MS_MAX = 60_000;
-
-const ECHO_CHARACTERS_MAX = 40;

@@ -15,6 +15,7 @@ import type {
   TopReport,
 } from "../api/reports/reports.js";
 import type { FileSettings } from "../api/reports/settings-reports.js";
+import { siblingOf } from "../api/value-json.js";
 import { nodesOf } from "../core/cluster-log/next-command.js";
 import { overrideTexts } from "../core/config/bucket-overrides.js";
 import {
@@ -40,7 +41,6 @@ import { hasBit } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import { frozenBuckets } from "./cluster-file/file-settings.js";
 import type { ReportSource } from "./edge/report-source.js";
-import { siblingOf } from "./http/sibling-answers.js";
 import type { StoreFacts } from "./layout/cluster-view.js";
 
 /** The process in which a node runs. */

@@ -1,8 +1,9 @@
 /** `murmur watch`: its output while nodes send events, become silent, die and come back. */
+
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { after, before, beforeEach, describe, test } from "node:test";
-import type { StatsEvent } from "../../src/server/http/routes/events.js";
+import type { StatsEvent } from "../../src/api/reports/events.js";
 import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";

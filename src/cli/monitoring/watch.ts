@@ -6,7 +6,7 @@
  * if no node answers at the beginning: then the address is probably wrong.
  */
 
-import type { MemberEvent, Rates, StatsEvent } from "../../server/http/routes/events.js";
+import type { MemberEvent, Rates, StatsEvent } from "../../api/reports/events.js";
 import { countOf } from "../arguments.js";
 import { type ClusterOptions, type Target, targetsOf } from "../connection/cluster.js";
 import { EventFollower, type Loss } from "../connection/event-stream.js";

@@ -34,13 +34,14 @@ export class RequestCall implements Call {
   }
 
   requireRole(role: "read" | "write" | "admin", table: string): void {
-    const refusal = this.edge.access?.rolesRefusal(this.request, [{ role, bucket: table }]);
+    const refusal = this.edge.access?.rolesRefusal(this.request.headers, [{ role, bucket: table }]);
     if (refusal !== undefined) throw errorOfProblem(refusal);
   }
 
   /** Whether the token may see the table's definition. Mappers ask for it before they write, so either role will do. */
   maySee(table: string): boolean {
-    const has = (role: "read" | "write") => this.edge.access?.hasRole(this.request, { role, bucket: table }) ?? true;
+    const has = (role: "read" | "write") =>
+      this.edge.access?.hasRole(this.request.headers, { role, bucket: table }) ?? true;
     return has("read") || has("write");
   }
 }

@@ -6,12 +6,13 @@
 import { Problem } from "../../api/problem.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { Access } from "../edge/access.js";
+import { ANY_TOKEN } from "../edge/access.js";
 import { watchCaller } from "../edge/caller-watch.js";
-import type { Edge } from "../edge/edge.js";
 import { catalogOf } from "../edge/table-buckets.js";
 import { TOKEN_PREFIX } from "../edge/tokens.js";
 import { bodyEncodingRefusal, expectedBytes, readBody } from "../http/server/body.js";
 import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
+import type { HttpEdge } from "../http/server/http-edge.js";
 import { refuse } from "../http/server/responses.js";
 import type { Survey } from "../survey/survey.js";
 import { LateFile } from "../system/late-file.js";
@@ -33,7 +34,7 @@ export class DynamoEndpoint {
   private readonly warnings = new OnceAMinute();
 
   constructor(
-    private readonly edge: Edge,
+    private readonly edge: HttpEdge,
     private readonly survey: Survey,
   ) {}
 
@@ -98,9 +99,9 @@ export function credentialsRefusal(access: Access, request: HttpRequest): Proble
   const token = [headers["x-amz-security-token"], keyId].find(
     (text) =>
       typeof text === "string" &&
-      (text.startsWith(TOKEN_PREFIX) || access.tokenOf({ headers: { authorization: `Bearer ${text}` } })),
+      (text.startsWith(TOKEN_PREFIX) || access.tokenOf({ authorization: `Bearer ${text}` })),
   );
   if (token !== undefined) Object.assign(headers, { authorization: `Bearer ${token}`, "x-amz-region-set": region });
-  const refusal = access.refusal(request, { role: "token", bucket: undefined });
+  const refusal = access.refusal(headers, ANY_TOKEN);
   return refusal?.code === "unauthorized" && token === undefined ? NO_TOKEN : refusal;
 }

@@ -3,8 +3,8 @@
  */
 
 import { asBuffer, textOf } from "../../util/bytes.js";
-import type { Edge } from "../edge/edge.js";
 import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
+import type { HttpEdge } from "../http/server/http-edge.js";
 import { sendTogether } from "../http/server/responses.js";
 import type { Survey } from "../survey/survey.js";
 import { RequestCall } from "./call.js";
@@ -30,7 +30,7 @@ export class Service {
   private readonly retries = new Retries();
 
   constructor(
-    private readonly edge: Edge,
+    private readonly edge: HttpEdge,
     survey: Survey,
   ) {
     this.tables = new TableCache(edge);
@@ -88,7 +88,7 @@ export class Service {
     const call = new RequestCall(edge, request, body.length, this.tables, caller);
     const id = changes && request.headers["amz-sdk-invocation-id"];
     if (typeof id !== "string") return operation(input, call);
-    const key = callKey(id, name, edge.access?.tokenOf(request)?.id ?? "", body);
+    const key = callKey(id, name, edge.access?.tokenOf(request.headers)?.id ?? "", body);
     return this.retries.once(key, async () => jsonOf(await operation(input, call)));
   }
 

@@ -6,12 +6,9 @@
  * changes.
  */
 
-import type { IncomingMessage } from "node:http";
 import { NO_SUCH_PATH, Problem } from "../../api/problem.js";
-import type { BatchRequest } from "../../core/coordinator/batch.js";
 import type { SharedTokens } from "../../core/node/node-api.js";
 import type { Meter } from "../../core/ports.js";
-import { permissionFor } from "../http/access-rules.js";
 import type { Permission } from "./tokens.js";
 import { hashOfToken, parseToken, type Role, type TokenRecord } from "./tokens.js";
 
@@ -38,6 +35,20 @@ interface AccessOptions {
   readonly meter: Meter;
   wallMs(): number;
 }
+
+/** What a request shows to get in. Every protocol gives its token the form of HTTP's header: `Bearer TOKEN`. */
+export interface Credentials {
+  readonly authorization?: string | undefined;
+}
+
+/** The items of a request for several keys. */
+export interface Items {
+  readonly reads?: readonly { readonly bucket: string }[];
+  readonly writes?: readonly { readonly bucket: string }[];
+}
+
+/** The permission that every valid token has. */
+export const ANY_TOKEN: Permission = { role: "token", bucket: undefined };
 
 type Reason = "missing" | "unknown" | "expired" | "role" | "not-known-yet";
 
@@ -76,17 +87,13 @@ export class Access {
   }
 
   /** The token of a request that was let in, or undefined if it has none. */
-  tokenOf({ headers }: Pick<IncomingMessage, "headers">): TokenRecord | undefined {
-    const { authorization } = headers;
+  tokenOf({ authorization }: Credentials): TokenRecord | undefined {
     return authorization === undefined ? undefined : this.find(authorization);
   }
 
-  /** Why a request is not served, or undefined if its token allows it. */
-  refusal(
-    request: Pick<IncomingMessage, "url" | "headers"> & { readonly method?: string | undefined },
-    needed: Permission | undefined = permissionFor(request.method, request.url as string),
-  ): Problem | undefined {
-    const authorization = this.authorizationOf(request);
+  /** Why a request is not served, or undefined if its token allows it. Without `needed`, it asks for nothing known. */
+  refusal(credentials: Credentials, needed: Permission | undefined): Problem | undefined {
+    const authorization = this.authorizationOf(credentials);
     if (needed?.role === "anyone") return undefined;
     if (authorization === undefined) {
       if (this.options.allowsAnonymous) {
@@ -105,16 +112,16 @@ export class Access {
     return this.allows(token, needed) ? undefined : this.refuseRole(token, needed);
   }
 
-  /** Why a batch is not served: the token is not for one of its buckets. */
-  batchRefusal(request: Pick<IncomingMessage, "headers">, { reads, writes }: Pick<BatchRequest, "reads" | "writes">) {
-    if (this.authorizationOf(request) === undefined) return undefined;
+  /** Why a request that was let in is not served: its token is not for the bucket of one of its items. */
+  itemsRefusal(credentials: Credentials, { reads = [], writes = [] }: Items): Problem | undefined {
+    if (this.authorizationOf(credentials) === undefined) return undefined;
     const needs = (role: Role) => (item: { readonly bucket: string }) => ({ role, bucket: item.bucket });
-    return this.rolesRefusal(request, [...reads.map(needs("read")), ...writes.map(needs("write"))]);
+    return this.rolesRefusal(credentials, [...reads.map(needs("read")), ...writes.map(needs("write"))]);
   }
 
   /** Why a request that was let in is not served: its token lacks one of these roles. */
-  rolesRefusal(request: Pick<IncomingMessage, "headers">, needed: readonly Permission[]): Problem | undefined {
-    const authorization = this.authorizationOf(request);
+  rolesRefusal(credentials: Credentials, needed: readonly Permission[]): Problem | undefined {
+    const authorization = this.authorizationOf(credentials);
     if (authorization === undefined) return undefined;
     const token = this.find(authorization);
     if (token === undefined) return this.refuseUnknown(authorization);
@@ -123,15 +130,15 @@ export class Access {
   }
 
   /** Whether a request that was let in has a role. Its lack does not count as a refusal. */
-  hasRole(request: Pick<IncomingMessage, "headers">, needed: Permission): boolean {
-    if (this.authorizationOf(request) === undefined) return true;
-    const token = this.tokenOf(request);
+  hasRole(credentials: Credentials, needed: Permission): boolean {
+    if (this.authorizationOf(credentials) === undefined) return true;
+    const token = this.tokenOf(credentials);
     return token !== undefined && this.allows(token, needed);
   }
 
   /** Calls `refuse` now, or later if the token was wrong. */
-  delay({ headers }: Pick<IncomingMessage, "headers">, problem: Problem, refuse: () => void): void {
-    const isGuess = problem.code === "unauthorized" && headers.authorization !== undefined;
+  delay({ authorization }: Credentials, problem: Problem, refuse: () => void): void {
+    const isGuess = problem.code === "unauthorized" && authorization !== undefined;
     if (!isGuess || this.delayedRefusals >= DELAYED_REFUSALS_MAX) return refuse();
     this.delayedRefusals++;
     setTimeout(() => {
@@ -144,7 +151,7 @@ export class Access {
    * The header with the token. Programs may send other things in it, such as the password of a proxy. These go on while
    * requests need no token.
    */
-  private authorizationOf({ headers: { authorization } }: Pick<IncomingMessage, "headers">): string | undefined {
+  private authorizationOf({ authorization }: Credentials): string | undefined {
     const isOther = authorization !== undefined && this.options.allowsAnonymous && !BEARER.test(authorization);
     return isOther ? undefined : authorization;
   }

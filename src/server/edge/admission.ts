@@ -2,19 +2,23 @@
  * Admission control: which requests a node accepts when it gets more than it can serve.
  *
  * `Admission` decides whether a request is accepted, `Refusals` when a refusal is sent, and `AdmissionControl` connects
- * both to the HTTP server and to the clock. The first two are pure.
+ * both to the clock. The first two are pure.
  *
  * The decision needs only the head of the request, before a key is decoded or a body is read. A refusal must cost
  * little, or an overloaded node would do nothing else.
  */
 
+import { performance } from "node:perf_hooks";
+import { Problem } from "../../api/problem.js";
 import type { Limits } from "../../core/config/limits.js";
+import type { Meter } from "../../core/ports.js";
+import type { StandstillWatch } from "./caller-watch.js";
 import type { ReadBudget } from "./read-budget.js";
 
 /** The kinds of requests for data. Batches, listings and ranges are of the kind `many`. */
 export type RequestKind = "write" | "read" | "many";
 
-export type Paced = Pick<ReadBudget, "pacedRequests">;
+type Paced = Pick<ReadBudget, "pacedRequests">;
 
 /** The interval of `beat`. */
 export const BEAT_MS = 20;
@@ -155,4 +159,83 @@ export class Refusals {
   close(): void {
     this.beat(0, Number.POSITIVE_INFINITY);
   }
+}
+
+/** Refusals have these values in turn, so that clients do not all come back at the same time. */
+const RETRY_AFTER_SECONDS = [1, 2, 3];
+
+export const REFUSALS = RETRY_AFTER_SECONDS.map(
+  (seconds) =>
+    new Problem("overloaded", "this node is overloaded and did nothing; try again later", [
+      "Retry-After",
+      String(seconds),
+    ]),
+);
+
+/** The admission control of a running node, which measures the load of the event loop. */
+export class AdmissionControl extends Admission {
+  private readonly refusals: Refusals;
+  private timer: NodeJS.Timeout | undefined;
+  private refused = 0;
+  private served = 0;
+  private lastBeatMs = 0;
+  private lastUtilization = performance.eventLoopUtilization();
+
+  constructor(
+    limits: Limits,
+    private readonly meter: Meter,
+    readBudget: Paced,
+    private readonly standstills: StandstillWatch,
+  ) {
+    super(limits, readBudget);
+    this.refusals = new Refusals(limits);
+  }
+
+  start(): void {
+    this.lastBeatMs = performance.now();
+    this.timer = setInterval(() => this.onBeat(), BEAT_MS).unref();
+  }
+
+  /** Refuses a request that `enter` has not accepted, now or within `holdMs`. */
+  shed(work: RequestKind, holdMs: number, refuse: (problem: Problem) => void): void {
+    this.countShed(work);
+    const problem = REFUSALS[this.refused++ % REFUSALS.length] as Problem;
+    this.refusals.add(performance.now(), holdMs, () => refuse(problem));
+  }
+
+  /** Counts a refusal. A protocol whose requests wait for admission themselves calls this in place of `shed`. */
+  countShed(work: RequestKind): void {
+    this.meter.count("murmur_shed_total", { work, from: "client" });
+  }
+
+  /** Lets `shed` send one more refusal in the next beat, because a request was served. */
+  earnRefusal(): void {
+    this.served++;
+  }
+
+  close(): void {
+    clearInterval(this.timer);
+    this.refusals.close();
+  }
+
+  private onBeat(): void {
+    const nowMs = performance.now();
+    const total = performance.eventLoopUtilization();
+    const { utilization } = performance.eventLoopUtilization(total, this.lastUtilization);
+    this.beat(nowMs - this.lastBeatMs, utilization);
+    this.refusals.beat(nowMs, this.served);
+    this.standstills.beat(nowMs);
+    this.lastBeatMs = nowMs;
+    this.lastUtilization = total;
+    this.served = 0;
+  }
+}
+
+/**
+ * Calls `work` after the event loop has polled all sockets once more. A request that has waited in its socket for long
+ * may be of a client that has given up. The end of its connection is read right after it, and to serve it would only
+ * delay others.
+ */
+export function afterNextPoll(work: () => void): void {
+  setImmediate(() => setImmediate(work));
 }

@@ -45,9 +45,9 @@ export class BucketMetrics {
   }
 
   /** Records the duration of a batch once for each series that its buckets have. */
-  timeBatch(buckets: Iterable<string>, durationMs: number): void {
+  timeBatch(items: readonly { readonly bucket: string }[], durationMs: number): void {
     const all = new Set<BucketLabels>();
-    for (const bucket of buckets) all.add(this.of(bucket));
+    for (const { bucket } of items) all.add(this.of(bucket));
     for (const { times } of all) this.meter.time("murmur_bucket_request_seconds", durationMs, times.batch);
   }
 

@@ -3,9 +3,9 @@
  * for any time, and would then destroy what its caller has made since. No clock of a caller is trusted for this.
  */
 
+import type { Socket } from "node:net";
 import { Problem } from "../../api/problem.js";
 import type { Limits } from "../../core/config/limits.js";
-import type { HttpRequest } from "../http/server/http-call.js";
 import type { Edge } from "./edge.js";
 
 /** A node that goes on after a standstill has read what has waited in its sockets within this time. */
@@ -40,7 +40,11 @@ const AFTER_STANDSTILL = mayBeLate(STOOD_STILL).withHeaders(["Retry-After", Stri
 export type CallerWatch = () => Problem | undefined;
 
 /** `deadlineMs` is the time by the nodes' clocks at which the caller gives up, if it has said so. */
-export function watchCaller(edge: Edge, { socket }: HttpRequest, deadlineMs?: number): CallerWatch {
+export function watchCaller(
+  edge: Pick<Edge, "standstills" | "wallMs" | "node">,
+  { socket }: { readonly socket: Socket },
+  deadlineMs?: number,
+): CallerWatch {
   const readMs = performance.now();
   return () => {
     // A caller that has only ended its side may still read, but looks the same as one that has left.

@@ -1,6 +1,16 @@
 /**
- * The edge: what all HTTP requests of a node share, such as the node itself, its limits and the count of requests
- * under way.
+ * The edge: what a request of a client must pass between its protocol and the node. A protocol parses requests and
+ * spells answers, and leaves all else to these steps, so that every door has the same rights, limits and counts:
+ *
+ *   1. `access`           its token has the roles for its buckets
+ *   2. `admission`        the node has time for it
+ *   3. `addressRefusal`   its bucket is known, and may have such a key
+ *   4. `enter`, `leave`   the node has room for it and its body, for as long as it is under way
+ *   5. `reads`, `node`    it reads within the budget of bytes, or writes
+ *   6. `record`           its result and its duration are counted; `slowLog` keeps it if it was slow
+ *   7. `backPressure`     its answer counts until the client has read it
+ *
+ * A step refuses with a `Problem`. An exception on the way goes to `internalErrors`, and fails only its request.
  */
 
 import { performance } from "node:perf_hooks";
@@ -9,12 +19,13 @@ import { badRequest, overloaded, Problem } from "../../api/problem.js";
 import type { ReadinessReport } from "../../api/reports/reports.js";
 import { type BucketConfig, type ClusterConfig, EXACT_BUCKET, REDIS_BUCKET } from "../../core/config/cluster.js";
 import type { Level, Limits } from "../../core/config/limits.js";
+import type { Failed } from "../../core/coordinator/coordinator.js";
+import type { View } from "../../core/crdt/lattice.js";
+import { hasValue } from "../../core/crdt/lattice.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import type { Log, Meter } from "../../core/ports.js";
-import { AnswerBatch } from "../http/server/answer-batch.js";
-import type { HttpResponse } from "../http/server/http-call.js";
-import { SlowHttp } from "../http/server/slow-http.js";
-import type { Access } from "./access.js";
+import type { Access, Items } from "./access.js";
+import { AdmissionControl } from "./admission.js";
 import { BackPressure } from "./back-pressure.js";
 import { BucketMetrics, type Timed } from "./bucket-metrics.js";
 import type { Mergers } from "./budgeted-reads.js";
@@ -29,55 +40,80 @@ import type { RequestSampler } from "./request-sampler.js";
 import { SiblingWarnings } from "./sibling-warnings.js";
 import { SlowLog } from "./slow-log.js";
 
+/** What an edge is made of. */
+export interface EdgeParts {
+  readonly node: NodeApi;
+  readonly reports: ReportSource;
+  readonly config: ClusterConfig;
+  readonly limits: Limits;
+  readonly meter: Meter;
+  readonly log: Log;
+  /** The wall clock for expiry, in milliseconds since 1970. Default: `Date.now`. */
+  readonly wallMs?: () => number;
+  /** The step of the cluster's topology. It rises with each change of members, and with each bucket that is made. */
+  readonly step?: () => number;
+  /** Access control. Without it, requests need no token. */
+  readonly access?: Access | undefined;
+  /** The merge functions of users. */
+  readonly mergers?: Mergers;
+}
+
+/** How a request has ended at the node. Only the read of one key has a view that may lack a value. */
+type Outcome = { readonly ok: true; readonly view?: View | undefined } | Failed;
+type Counted = "read" | "write";
+
 export class Edge {
   /** Once true, every answer closes its connection. */
   draining = false;
-  /** Responses whose request's body is still arriving. The node knows nothing of them yet. */
-  readonly readingBody = new WeakSet<HttpResponse>();
-  /** The requests that wait for changes of a feed, each with the function that ends its waiting. */
-  readonly waitingReaders = new Map<HttpResponse, () => void>();
+  readonly node: NodeApi;
+  readonly reports: ReportSource;
+  readonly config: ClusterConfig;
+  readonly limits: Limits;
+  readonly meter: Meter;
+  readonly log: Log;
+  readonly wallMs: () => number;
+  readonly step: (() => number) | undefined;
   /** Access control, or undefined if requests need no token. */
-  access: Access | undefined;
-  /** The step of the cluster's topology. It rises with each change of members, and with each bucket that is made. */
-  step: (() => number) | undefined;
-  /** The samplers that get the duration of each answered request. */
-  readonly samplers = new Set<RequestSampler>();
-  readonly backPressure: BackPressure;
+  readonly access: Access | undefined;
+  readonly admission: AdmissionControl;
+  readonly standstills: StandstillWatch;
   readonly readBudget: ReadBudget;
-  /** The reads of `node`, within the budget. Routes read through this. */
+  /** The reads of `node`, within the budget. */
   readonly reads: BudgetedReads;
   readonly mergers: Mergers;
-  readonly answerBatch: AnswerBatch;
+  readonly backPressure: BackPressure;
   readonly siblingWarnings: SiblingWarnings;
-  readonly failures: FailureLog;
-  readonly standstills: StandstillWatch;
   readonly internalErrors: InternalErrors;
-  readonly slowLog: SlowLog = new SlowLog(this);
-  readonly slowHttp: SlowHttp = new SlowHttp(this);
+  readonly slowLog: SlowLog;
+  /** The samplers that get the duration of each answered request. */
+  readonly samplers = new Set<RequestSampler>();
+  private readonly failures: FailureLog;
   private readonly bucketMetrics: BucketMetrics;
   private requestsPending = 0;
   private bodyBytesPending = 0;
 
-  constructor(
-    readonly node: NodeApi,
-    readonly reports: ReportSource,
-    readonly config: ClusterConfig,
-    readonly limits: Limits,
-    readonly meter: Meter,
-    readonly log: Log,
-    readonly wallMs: () => number,
-    mergers: Mergers = NO_MERGERS,
-  ) {
+  constructor({ node, reports, config, limits, meter, log, wallMs = Date.now, step, access, mergers }: EdgeParts) {
+    this.node = node;
+    this.reports = reports;
+    this.config = config;
+    this.limits = limits;
+    this.meter = meter;
+    this.log = log;
+    this.wallMs = wallMs;
+    this.step = step;
+    this.access = access;
+    if (access !== undefined) access.tableOf = (bucket) => this.bucket(bucket).dynamodb?.table;
     this.backPressure = new BackPressure(meter, limits);
     this.readBudget = new ReadBudget(limits, meter, this.backPressure);
     this.reads = new BudgetedReads(node, this.readBudget, limits);
-    this.mergers = budgetedMergers(mergers, this.readBudget);
-    this.answerBatch = new AnswerBatch(this.backPressure);
-    this.failures = new FailureLog(log);
+    this.mergers = budgetedMergers(mergers ?? NO_MERGERS, this.readBudget);
     this.standstills = new StandstillWatch(limits);
-    this.internalErrors = new InternalErrors(meter, log);
-    this.bucketMetrics = new BucketMetrics(config.buckets, meter);
+    this.admission = new AdmissionControl(limits, meter, this.readBudget, this.standstills);
     this.siblingWarnings = new SiblingWarnings(config.buckets, limits, meter, log);
+    this.internalErrors = new InternalErrors(meter, log);
+    this.slowLog = new SlowLog({ node, limits, meter, wallMs });
+    this.failures = new FailureLog(log);
+    this.bucketMetrics = new BucketMetrics(config.buckets, meter);
   }
 
   bucket(name: string): BucketConfig {
@@ -134,6 +170,11 @@ export class Edge {
     return undefined;
   }
 
+  leave(bodyBytes: number, requests = 1): void {
+    this.requestsPending -= requests;
+    this.bodyBytesPending -= bodyBytes;
+  }
+
   /**
    * The most items of a batch. Each counts as a request, so a batch with more than `requestsPendingMax` could never be
    * accepted.
@@ -146,6 +187,49 @@ export class Edge {
     return this.requestsPending;
   }
 
+  /** Records the result and the duration of a read or a write. */
+  record(operation: Counted, bucket: string, level: Level, outcome: Outcome, startedMs: number): void {
+    this.count(operation, bucket, level, outcome);
+    this.time(operation, bucket, startedMs);
+  }
+
+  /** Records a transaction, or a read of several keys at one moment. Each key counts with the outcome of all. */
+  recordTogether({ reads = [], writes = [] }: Items, outcome: Outcome, startedMs: number): void {
+    for (const { bucket } of reads) this.count("read", bucket, "QUORUM", outcome);
+    for (const { bucket } of writes) this.count("write", bucket, "QUORUM", outcome);
+    this.timeBatch([...reads, ...writes], startedMs);
+  }
+
+  /** Records the result and the duration of a page of a listing, or of a query of an index. */
+  recordPage(operation: "list" | "find", bucket: string, outcome: Outcome, startedMs: number): void {
+    this.meter.count("murmur_pages_total", { operation, result: resultOf("read", outcome) });
+    this.time("list", bucket, startedMs);
+  }
+
+  /** Counts the result of a read or a write, alone or in a batch. `times` is the number of keys with this outcome. */
+  count(operation: Counted, bucket: string, level: Level, outcome: Outcome, times = 1): void {
+    const result = resultOf(operation, outcome);
+    this.meter.count(COUNTER[operation], { level: String(level), result }, times);
+    this.bucketMetrics.count(bucket, operation, result, times);
+    this.failures.add(result, times);
+  }
+
+  /** Counts a request that was refused before it reached the node. */
+  countRefusal({ code }: Problem): void {
+    this.meter.count("murmur_requests_refused_total", { code });
+    this.failures.add(code);
+  }
+
+  /** Records the duration of a request for one bucket. */
+  time(operation: Timed, bucket: string, startedMs: number): void {
+    this.bucketMetrics.time(bucket, operation, this.timeAll(operation, startedMs));
+  }
+
+  /** Records the duration of a batch, which counts for the bucket of each of its items. */
+  timeBatch(items: readonly { readonly bucket: string }[], startedMs: number): void {
+    this.bucketMetrics.timeBatch(items, this.timeAll("batch", startedMs));
+  }
+
   readiness(): ReadinessReport {
     const { draining } = this;
     const report = this.reports.readiness();
@@ -155,6 +239,7 @@ export class Edge {
   /** Sets the gauges that are read only by scrapes. */
   gauge(): void {
     this.meter.gauge("murmur_requests_pending", this.requestsPending);
+    this.meter.gauge("murmur_requests_admitted", this.admission.pending);
     this.meter.gauge("murmur_body_bytes_pending", this.bodyBytesPending);
     this.meter.gauge("murmur_read_bytes_pending", this.readBudget.usedBytes);
     this.meter.gauge("murmur_rows", this.node.describe().rows);
@@ -165,38 +250,11 @@ export class Edge {
     this.meter.gauge("murmur_ready", this.readiness().ready ? 1 : 0);
   }
 
-  leave(bodyBytes: number, requests = 1): void {
-    this.requestsPending -= requests;
-    this.bodyBytesPending -= bodyBytes;
-  }
-
-  /** Records the result and the duration of a read or a write. */
-  record(operation: "read" | "write", bucket: string, level: Level, result: string, startedMs: number): void {
-    this.count(operation, bucket, level, result);
-    this.time(operation, bucket, startedMs);
-  }
-
-  /** Records the result and the duration of a page of a listing, or of a query of an index. */
-  recordPage(operation: "list" | "find", bucket: string, result: string, startedMs: number): void {
-    this.meter.count("murmur_pages_total", { operation, result });
-    this.time("list", bucket, startedMs);
-  }
-
-  /** Counts the result of a read or a write, alone or in a batch. `times` is the number of keys with this result. */
-  count(operation: "read" | "write", bucket: string, level: Level, result: string, times = 1): void {
-    this.meter.count(COUNTER[operation], { level: String(level), result }, times);
-    this.bucketMetrics.count(bucket, operation, result, times);
-    this.failures.add(result, times);
-  }
-
-  /** Records the duration of a request for one bucket. */
-  time(operation: Timed, bucket: string, startedMs: number): void {
-    this.bucketMetrics.time(bucket, operation, this.timeAll(operation, startedMs));
-  }
-
-  /** Records the duration of a batch, which counts for each of its buckets. */
-  timeBatch(buckets: Iterable<string>, startedMs: number): void {
-    this.bucketMetrics.timeBatch(buckets, this.timeAll("batch", startedMs));
+  /** Begins to stop. The protocols finish the requests under way, and take no more. */
+  drain(): void {
+    this.draining = true;
+    this.admission.close();
+    this.failures.close();
   }
 
   private timeAll(operation: Timed, startedMs: number): number {
@@ -205,6 +263,12 @@ export class Edge {
     for (const sampler of this.samplers) sampler.record(durationMs);
     return durationMs;
   }
+}
+
+/** The label `result` of the metrics. */
+function resultOf(operation: Counted, outcome: Outcome): string {
+  if (!outcome.ok) return outcome.failure.kind;
+  return operation === "read" && outcome.view !== undefined && !hasValue(outcome.view) ? "not-found" : "ok";
 }
 
 /** The `Mergers` of a node without merge functions, which leave all siblings as they are. */

@@ -3,14 +3,6 @@
  */
 
 import type { Socket } from "node:net";
-import type { Admission } from "./admission.js";
-import type { Edge } from "./edge.js";
-
-/** What the HTTP server shares with the extra protocol. */
-export interface SharedServices {
-  readonly edge: Edge;
-  readonly admission: Pick<Admission, "enter" | "leave">;
-}
 
 export interface ExtraConnection {
   onData(chunk: Buffer): void;

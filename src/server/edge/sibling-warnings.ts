@@ -7,13 +7,13 @@
  */
 
 import { performance } from "node:perf_hooks";
+import { quoted } from "../../api/problem.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { Log, Meter } from "../../core/ports.js";
 import { textOf } from "../../util/bytes.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
-import { quoted } from "../redis/reply.js";
 
 /** The label of all buckets that the cluster's file does not name. Clients may make any number of them. */
 const UNDECLARED = "*";

@@ -6,6 +6,9 @@
  */
 
 import { hasKeysInBody, isInsideBucket, splitTarget } from "../../api/address.js";
+import type { Problem } from "../../api/problem.js";
+import type { Credentials } from "../edge/access.js";
+import { type Access, ANY_TOKEN } from "../edge/access.js";
 import type { Permission } from "../edge/tokens.js";
 import { ROUTES } from "./routes/admin.js";
 import { BUCKET_NAME } from "./routes/layout-parameters.js";
@@ -14,12 +17,24 @@ import { parametersOf, patternOf, type Route } from "./routes/route.js";
 const DATA = "/v1/buckets/";
 const PATTERNS = ROUTES.map(({ path }) => patternOf(path));
 
+/** Why the token of a request does not let it in, or undefined. Without `access`, no request needs a token. */
+export function accessRefusal(
+  access: Access | undefined,
+  {
+    method,
+    url,
+    headers,
+  }: { readonly method?: string | undefined; readonly url?: string | undefined; readonly headers: Credentials },
+): Problem | undefined {
+  return access?.refusal(headers, permissionFor(method, url as string));
+}
+
 /** The permission that a request needs, or undefined if there is no such path. */
 export function permissionFor(method: string | undefined, target: string): Permission | undefined {
   const isRead = method === "GET" || method === "HEAD";
   if (isInsideBucket(target)) return { role: isRead ? "read" : "write", bucket: bucketAfter(target, DATA.length) };
-  // Each item of a batch or a transaction is checked against its bucket: see `Access.rolesRefusal`.
-  if (hasKeysInBody(target)) return { role: "token", bucket: undefined };
+  // Each item of a batch or a transaction is checked against its bucket: see `Access.itemsRefusal`.
+  if (hasKeysInBody(target)) return ANY_TOKEN;
   const { path, queryText } = splitTarget(target);
   const routes = ROUTES.filter((_, index) => PATTERNS[index]?.test(path));
   if (routes.length === 0) return undefined;

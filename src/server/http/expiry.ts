@@ -6,29 +6,11 @@
  */
 
 import { badRequest, type Problem } from "../../api/problem.js";
+import { lastExpiryMs } from "../../api/value-json.js";
 import type { TransactionKey } from "../../core/agreement/transactions/transaction-api.js";
 import type { Failed, WriteRequest } from "../../core/coordinator/coordinator.js";
-import { dueAtMs } from "../../core/crdt/agreed-expiry.js";
-import type { Content } from "../../core/crdt/lattice.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
 import type { Edge } from "../edge/edge.js";
-
-/** When the last of these values expires. Undefined if one of them never does, or if there is none. */
-export function lastExpiryMs(contents: readonly Content[]): number | undefined {
-  let lastMs: number | undefined;
-  for (const content of contents) {
-    const dueMs = dueAtMs(content);
-    if (dueMs === undefined) return undefined;
-    lastMs = Math.max(lastMs ?? 0, dueMs);
-  }
-  return lastMs;
-}
-
-/** The same time as answers have it. */
-export function expiryText(contents: readonly Content[]): string | undefined {
-  const lastMs = lastExpiryMs(contents);
-  return lastMs === undefined ? undefined : new Date(lastMs).toISOString();
-}
 
 /** Refuses `ttl=keep` unless the condition says which value is replaced, or that there is none. */
 export function keepRefusal(condition: Condition | undefined, place = ""): Problem | undefined {

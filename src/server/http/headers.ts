@@ -15,6 +15,7 @@ import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { base64urlDecoded } from "../../api/address.js";
 import { badRequest, Problem } from "../../api/problem.js";
+import { isPrintable, UNKNOWN_TYPE } from "../../api/value-json.js";
 import type { ReplicaCall, WriteRequest } from "../../core/coordinator/coordinator.js";
 import type { Attempt } from "../../core/coordinator/repeated-write.js";
 import {
@@ -240,7 +241,6 @@ export function idWithStampRefusal(
 }
 
 export const ENVELOPE_TYPE = "application/vnd.murmur+json";
-const UNKNOWN_TYPE = "application/octet-stream";
 
 /** The content type to store for the header of a request, or what is wrong with it. */
 export function contentTypeToStore(header: string | undefined, bytesMax: number): string | Problem {
@@ -248,11 +248,6 @@ export function contentTypeToStore(header: string | undefined, bytesMax: number)
   if (header.length > bytesMax) return badRequest(`Content-Type is at most ${bytesMax} bytes`);
   if (!isPrintable(header)) return badRequest("Content-Type has characters other than printable ASCII");
   return header;
-}
-
-/** The content type to answer with. Other nodes may have stored it, and one bad character would break the answer. */
-export function contentTypeToSend(stored: string): string {
-  return stored !== "" && isPrintable(stored) ? stored : UNKNOWN_TYPE;
 }
 
 /**
@@ -287,14 +282,6 @@ function qualityOf(accept: string | undefined, type: string): number {
     .map(([, ...parameters]) => Number(parameters.find((parameter) => parameter.startsWith("q="))?.slice(2) ?? 1));
   // A weight that is not a number counts as if it were left out.
   return Math.max(0, ...qualities.map((quality) => (Number.isNaN(quality) ? 1 : quality)));
-}
-
-function isPrintable(text: string): boolean {
-  for (let index = 0; index < text.length; index++) {
-    const code = text.charCodeAt(index);
-    if (code < 0x20 || code > 0x7e) return false;
-  }
-  return true;
 }
 
 const ACTIVE_TYPES: ReadonlySet<string> = new Set([

@@ -12,8 +12,7 @@
  * digits that were sent, such as those of 1.10.
  */
 import type { IncomingHttpHeaders } from "node:http";
-import { badRequest, Problem } from "../../api/problem.js";
-import { quoted } from "../../api/query.js";
+import { badRequest, Problem, quoted } from "../../api/problem.js";
 import { type BucketConfig, latticeNameOf } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 import type { WriteOutcome } from "../../core/coordinator/coordinator.js";

@@ -10,13 +10,13 @@
  */
 
 import type { Address } from "../../api/address.js";
+import { contentTypeToSend, lastExpiryMs, siblingOf } from "../../api/value-json.js";
 import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../util/bytes.js";
 import type { Mergers } from "../edge/budgeted-reads.js";
 import type { Edge } from "../edge/edge.js";
-import { expiryText, lastExpiryMs } from "./expiry.js";
-import { contentTypeToSend, prefers } from "./headers.js";
+import { prefers } from "./headers.js";
 import { JSON_TYPE } from "./operations.js";
 
 export interface SiblingsBody {
@@ -44,20 +44,6 @@ export function siblingsBody(
 /** The type of an answer with siblings. */
 export function siblingsType(accept: string | undefined): string {
   return prefers(accept, JSON_TYPE, MULTIPART_TYPE) ? JSON_TYPE : MULTIPART_TYPE;
-}
-
-/** A value in JSON, with its bytes in base64. */
-export function siblingOf(content: Content): {
-  readonly contentType: string;
-  readonly value: string;
-  readonly expiresAt: string | undefined;
-} {
-  const { contentType, value } = content;
-  return {
-    contentType: contentTypeToSend(contentType),
-    value: asBuffer(value).toString("base64"),
-    expiresAt: expiryText([content]),
-  };
 }
 
 function multipart(contents: readonly Content[], tag: string): SiblingsBody {

@@ -3,6 +3,7 @@
  * and decides again if another node has changed that meanwhile.
  */
 
+import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Problem } from "../../api/problem.js";
 import { BEING_FOUNDED, type ClusterLogApi, type ProposalOutcome } from "../../core/cluster-log/log-api.js";
@@ -10,10 +11,10 @@ import { nodesOf, type ProgressReports } from "../../core/cluster-log/next-comma
 import { nodeOfVoter } from "../../core/cluster-log/raft-types.js";
 import { type ClusterState, type Command, commandRefusal } from "../../core/cluster-log/state.js";
 import type { NodeId } from "../../core/ports.js";
+import type { Credentials } from "../edge/access.js";
+import type { CallerWatch } from "../edge/caller-watch.js";
 import type { Edge } from "../edge/edge.js";
 import { tableCommandRefusal } from "../edge/table-buckets.js";
-import type { RouteCall } from "../http/routes/route.js";
-import type { HttpRequest } from "../http/server/http-call.js";
 import { ChangeQueue } from "./change-queue.js";
 import type { ClusterView } from "./cluster-view.js";
 
@@ -24,9 +25,21 @@ const SPREAD_MS_MAX = 2000;
 
 const QUEUES = new WeakMap<Edge, ChangeQueue>();
 
-type AtNode = Pick<RouteCall, "edge">;
+interface AtNode {
+  readonly edge: Edge;
+}
+
+/** What shows who has sent a request. */
+interface SentRequest {
+  readonly headers: Credentials;
+  readonly socket: Pick<Socket, "remoteAddress">;
+}
+
 /** Who changes the cluster: a request, or a part of the node that gives the name for the log itself. */
-export type Decider = Pick<RouteCall, "edge" | "callerWatch"> & (Pick<RouteCall, "request"> | { readonly by: string });
+export type Decider = AtNode & { readonly callerWatch?: CallerWatch | undefined } & (
+    | { readonly request: SentRequest }
+    | { readonly by: string }
+  );
 type Chosen = Command | Problem | undefined;
 type Choice = (view: ClusterView) => Chosen | Promise<Chosen>;
 
@@ -74,7 +87,7 @@ export async function freshViewOf(call: AtNode): Promise<ClusterView | Problem> 
  * Gives new nodes that do not answer a moment. One that has just started fetches the cluster's state, and then connects
  * anew, so it seems to be down in between. `ids`: nodes that are about to be staged, beside those that are.
  */
-export async function awaitNewNodes(call: RouteCall, ids: readonly NodeId[] = []): Promise<void> {
+export async function awaitNewNodes(call: AtNode, ids: readonly NodeId[] = []): Promise<void> {
   const untilMs = performance.now() + call.edge.config.limits.startSettleMs;
   const state = call.edge.reports.clusterLog()?.state;
   const isNew = (id: NodeId) => state?.topology.old.members.every((member) => member.id !== id);
@@ -164,8 +177,8 @@ function noMajority({ voters }: ClusterLogApi, effect: string): Problem {
 }
 
 /** Who asks, for the log: the name of the token, and the address. */
-export function operatorOf({ edge, request: { headers, socket } }: AtNode & { readonly request: HttpRequest }): string {
-  const token = edge.access?.tokenOf({ headers })?.id;
+export function operatorOf({ edge, request: { headers, socket } }: AtNode & { readonly request: SentRequest }): string {
+  const token = edge.access?.tokenOf(headers)?.id;
   const address = socket.remoteAddress?.replace(/^::ffff:/, "") ?? "unknown";
   return token === undefined ? address : `${token} at ${address}`;
 }

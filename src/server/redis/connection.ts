@@ -6,7 +6,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { SharedServices } from "../edge/extra-protocol.js";
+import type { Edge } from "../edge/edge.js";
 import { type Call, type Lane, LISTINGS, laneOf } from "./command.js";
 import { Parser } from "./parser.js";
 import { codeOf, encodeReply, Refusal, type Reply, refusalWith } from "./reply.js";
@@ -49,12 +49,12 @@ export class Connection {
 
   constructor(
     readonly socket: Socket,
-    private readonly services: SharedServices,
+    private readonly edge: Edge,
     node: RedisNode,
     id: number,
   ) {
     this.session = new Session(node, this, id);
-    this.replies = new ReplyQueue(socket, services.edge, node.counts);
+    this.replies = new ReplyQueue(socket, edge, node.counts);
     this.admissionQueue = node.admissionQueue;
     node.counts.sessions.add(this.session);
     socket.once("close", () => node.counts.sessions.delete(this.session));
@@ -66,10 +66,7 @@ export class Connection {
     // Without an end or an error it was this node that cut the connection, and the client will send the rest again.
     socket.on("close", (hadError) => (hadError || this.hasEnded ? this.onEnd() : this.leave()));
     // Connections are limited, and stay however idle they are. So strangers must not keep one.
-    const timer = setTimeout(
-      () => this.session.refusalOf("token") && this.leave(),
-      services.edge.limits.headersDeadlineMs,
-    );
+    const timer = setTimeout(() => this.session.refusalOf("token") && this.leave(), edge.limits.headersDeadlineMs);
     socket.once("close", () => clearTimeout(timer));
   }
 
@@ -99,7 +96,7 @@ export class Connection {
    * has missed messages.
    */
   push(message: Reply): void {
-    const { meter, limits } = this.services.edge;
+    const { meter, limits } = this.edge;
     if (this.isLeaving) return;
     if (this.replies.writableLength > limits.subscriberBytesPendingMax) {
       meter.count("murmur_answers_cut_total");
@@ -160,14 +157,14 @@ export class Connection {
     const startedMs = this.refusedSinceMs ?? nowMs;
     this.leaveQueue();
     if (refusal !== undefined) {
-      this.services.edge.meter.count("murmur_shed_total", { work: requestKindOf(call), from: "client" });
+      this.edge.admission.countShed(requestKindOf(call));
       if (call.name === "EXEC") this.session.abortTransaction(refusal);
       logIfSlow(this.session, call, refusal, startedMs, nowMs);
       return this.answer(refusal);
     }
     this.lastCommand = call.name;
     this.lastCommandMs = nowMs;
-    this.session.account = this.services.edge.readBudget.open(this.replies);
+    this.session.account = this.edge.readBudget.open(this.replies);
     const reply = this.run(call);
     if (reply instanceof Promise) {
       this.lane = lane;
@@ -190,7 +187,7 @@ export class Connection {
   /** The reply for anything that was thrown. What is no refusal is a bug, which fails only its command. */
   private refusalOf(thrown: unknown, command?: string): Refusal {
     if (thrown instanceof Refusal) return thrown;
-    const { detail } = this.services.edge.internalErrors.report("redis", thrown, command);
+    const { detail } = this.edge.internalErrors.report("redis", thrown, command);
     // A transaction that lacks the failed command must not be made.
     if (this.session.transaction !== undefined) this.session.transaction.refusal ??= ABORTED;
     if (command === "EXEC") this.session.forgetTransaction();
@@ -209,7 +206,7 @@ export class Connection {
 
   /** Passes the admission control that all clients of the node share. Unless it refuses, `exit` must follow. */
   private enter(call: Call): Refusal | undefined {
-    const { edge, admission } = this.services;
+    const { edge } = this;
     // Without a queue, a pipeline would take again all room that it frees, and other connections would get none.
     if ((this.firstInQueue() ?? this.wake) !== this.wake) return OVERLOADED;
     if (this.hasTooManyKeys(call)) return OVERLOADED;
@@ -217,7 +214,7 @@ export class Connection {
     if (problem !== undefined) return refusalWith("TRYAGAIN", problem.detail);
     // Pipelines of large reads would take all room at each moment, so they get only the share of batches.
     const yields = this.underWay > 0 && edge.readBudget.isTight;
-    if (admission.enter(yields ? "many" : requestKindOf(call))) return undefined;
+    if (edge.admission.enter(yields ? "many" : requestKindOf(call))) return undefined;
     edge.leave(call.bytes);
     return OVERLOADED;
   }
@@ -228,7 +225,7 @@ export class Connection {
    */
   private triesAgain(call: Call): boolean {
     this.refusedSinceMs ??= performance.now();
-    if (performance.now() - this.refusedSinceMs > this.services.edge.limits.requestDeadlineMs) return false;
+    if (performance.now() - this.refusedSinceMs > this.edge.limits.requestDeadlineMs) return false;
     // A listing or a command on many keys needs more room than others, and would hold up those behind it.
     if (requestKindOf(call) === "many" || this.hasTooManyKeys(call)) this.admissionQueue.delete(this.wake);
     else this.admissionQueue.add(this.wake);
@@ -258,8 +255,8 @@ export class Connection {
   }
 
   private exit({ bytes }: Call): void {
-    this.services.edge.leave(bytes);
-    this.services.admission.leave();
+    this.edge.leave(bytes);
+    this.edge.admission.leave();
     this.firstInQueue()?.();
   }
 
@@ -300,7 +297,7 @@ export class Connection {
   private countError(reply: Reply): void {
     if (!(reply instanceof Refusal)) return;
     this.session.node.counts.errors++;
-    this.services.edge.meter.count("murmur_redis_errors_total", { code: codeOf(reply) });
+    this.edge.meter.count("murmur_redis_errors_total", { code: codeOf(reply) });
   }
 
   private encoded(reply: Reply): string {
@@ -325,7 +322,7 @@ export class Connection {
     this.session.end();
     if (socket.writableEnded || socket.destroyed) return;
     socket.resume().end();
-    const timer = setTimeout(() => socket.destroy(), this.services.edge.limits.lingerMsMax);
+    const timer = setTimeout(() => socket.destroy(), this.edge.limits.lingerMsMax);
     socket.once("close", () => clearTimeout(timer));
   }
 }

@@ -6,7 +6,6 @@
 import type {
   ReadTogetherOutcome,
   TransactionCheck,
-  TransactionKey,
   TransactionWrite,
   TransactOutcome,
 } from "../../core/agreement/transactions/transaction-api.js";
@@ -27,7 +26,6 @@ import { noRoom, sizeOfRead, sizeOfViews } from "../edge/budgeted-reads.js";
 import type { Edge } from "../edge/edge.js";
 import type { ConflictErrors } from "../edge/queues/conflict-retries.js";
 import { Claim, type FetchPlan } from "../edge/read-budget.js";
-import { resultOf } from "../http/routes/read-key.js";
 import type { Target } from "./keyspace.js";
 import { Refusal, UNSUPPORTED } from "./reply.js";
 import { roomWaitMs } from "./reply-room.js";
@@ -187,7 +185,7 @@ export class NodeRequests {
       paying.fetch(new KeyPlan(edge, this.reads, target, level), done),
     );
     if (claim === undefined) paying.account.close();
-    edge.record("read", bucket, level, resultOf(outcome), startedMs);
+    edge.record("read", bucket, level, outcome, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome.view;
   }
@@ -212,7 +210,7 @@ export class NodeRequests {
       checkedAtStep,
     };
     const outcome = await (kind === "agreed" || op.kind === "edit-redis" ? this.updates : this.puts).ask(request);
-    edge.record("write", bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+    edge.record("write", bucket, level, outcome, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome;
   }
@@ -230,7 +228,7 @@ export class NodeRequests {
       refused: noRoom,
     };
     const outcome = await new Promise<ReadTogetherOutcome>((done) => claim.fetch(plan, done));
-    this.recordAll("read", targets, outcome, startedMs);
+    this.edge.recordTogether({ reads: targets }, outcome, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome.views;
   }
@@ -245,19 +243,8 @@ export class NodeRequests {
     const startedMs = performance.now();
     const request = { writes, checks, deadlineMs: limits.requestDeadlineMs, checkedAtStep: earliestStepOf(targets) };
     const outcome = await new Promise<TransactOutcome>((done) => node.transact(request, done));
-    this.recordAll("write", writes, outcome, startedMs);
+    this.edge.recordTogether({ writes }, outcome, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
-  }
-
-  private recordAll(
-    operation: "read" | "write",
-    keys: readonly TransactionKey[],
-    outcome: ReadTogetherOutcome | TransactOutcome,
-    startedMs: number,
-  ): void {
-    for (const { bucket } of keys)
-      this.edge.count(operation, bucket, "QUORUM", outcome.ok ? "ok" : outcome.failure.kind);
-    this.edge.timeBatch(new Set(keys.map(({ bucket }) => bucket)), startedMs);
   }
 
   async list(
@@ -272,7 +259,7 @@ export class NodeRequests {
     const level = chosen ?? consistency.read;
     const request = { bucket, after, keysMax, level, hedge, deadlineMs: edge.limits.requestDeadlineMs };
     const outcome = await new Promise<ListOutcome>((done) => edge.reads.list(request, done));
-    edge.recordPage("list", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+    edge.recordPage("list", bucket, outcome, startedMs);
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome;
   }

@@ -12,7 +12,8 @@
  */
 
 import type { Socket } from "node:net";
-import type { ExtraProtocol, SharedServices } from "../edge/extra-protocol.js";
+import type { Edge } from "../edge/edge.js";
+import type { ExtraProtocol } from "../edge/extra-protocol.js";
 import { AtomicChanges } from "./atomic-changes.js";
 import { Connection } from "./connection.js";
 import { KeyChanges } from "./key-changes.js";
@@ -23,8 +24,7 @@ import { isRedis } from "./parser.js";
 import { Scripts } from "./scripts/scripts.js";
 import { Statistics } from "./statistics.js";
 
-export function redisProtocol(services: SharedServices): ExtraProtocol {
-  const { edge } = services;
+export function redisProtocol(edge: Edge): ExtraProtocol {
   const requests = new NodeRequests(edge);
   const counts = new Statistics();
   const changes = new KeyChanges(requests, edge, counts);
@@ -42,6 +42,6 @@ export function redisProtocol(services: SharedServices): ExtraProtocol {
     recognizes: isRedis,
     refusal: (sentence: string) => `-ERR ${sentence}\r\n`,
     close: () => node.scripts.close(),
-    serve: (socket: Socket) => new Connection(socket, services, node, ++counts.connections),
+    serve: (socket: Socket) => new Connection(socket, edge, node, ++counts.connections),
   };
 }

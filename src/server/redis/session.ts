@@ -5,6 +5,8 @@
 import type { Socket } from "node:net";
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
+import type { Credentials } from "../edge/access.js";
+import { ANY_TOKEN } from "../edge/access.js";
 import type { Edge } from "../edge/edge.js";
 import { type Account, Claim } from "../edge/read-budget.js";
 import type { RequiredRole } from "../edge/tokens.js";
@@ -104,8 +106,8 @@ export class Session {
    * count.
    */
   written: { readonly replicas: number; wasAsked: boolean } | undefined;
-  /** The password, in the form of the HTTP header that carries a token, so that access control can check it. */
-  private headers: { authorization?: string } = {};
+  /** The token that the client has given as its password. */
+  private credentials: Credentials = {};
 
   constructor(
     readonly node: RedisNode,
@@ -124,7 +126,7 @@ export class Session {
 
   get requestBytesMax(): number {
     const { access, config, limits } = this.node.edge;
-    const isLetIn = access === undefined || config.security.anonymous || this.headers.authorization !== undefined;
+    const isLetIn = access === undefined || config.security.anonymous || this.credentials.authorization !== undefined;
     return isLetIn ? Math.max(limits.batchBytesMax, keyBytesMax(limits)) : OPEN_BYTES_MAX;
   }
 
@@ -334,11 +336,13 @@ export class Session {
    */
   refusalOf(role: RequiredRole, bucket?: string): Refusal | undefined {
     const { access } = this.node.edge;
-    const { headers } = this;
+    const { credentials } = this;
     const problem =
-      role === "token" ? access?.refusal(anyRequest(headers)) : access?.rolesRefusal({ headers }, [{ role, bucket }]);
+      role === "token"
+        ? access?.refusal(credentials, ANY_TOKEN)
+        : access?.rolesRefusal(credentials, [{ role, bucket }]);
     if (problem === undefined) return undefined;
-    if (headers.authorization === undefined) return new Refusal("NOAUTH Authentication required.");
+    if (credentials.authorization === undefined) return new Refusal("NOAUTH Authentication required.");
     const code = problem.code === "forbidden" ? "NOPERM" : problem.code === "unauthorized" ? "NOAUTH" : "TRYAGAIN";
     return refusalWith(code, problem.detail);
   }
@@ -354,14 +358,14 @@ export class Session {
    */
   async logIn(password: string): Promise<void> {
     const { access } = this.node.edge;
-    const request = anyRequest({ authorization: `Bearer ${/^[!-~]+$/.test(password) ? password : "-"}` });
-    const problem = access?.refusal(request);
+    const credentials = { authorization: `Bearer ${/^[!-~]+$/.test(password) ? password : "-"}` };
+    const problem = access?.refusal(credentials, ANY_TOKEN);
     if (problem !== undefined) {
-      await new Promise<void>((resolve) => access?.delay(request, problem, resolve));
+      await new Promise<void>((resolve) => access?.delay(credentials, problem, resolve));
       const code = problem.code === "unauthorized" ? "WRONGPASS invalid username-password pair:" : "TRYAGAIN";
       throw refusalWith(code, problem.detail);
     }
-    this.headers = request.headers;
+    this.credentials = credentials;
   }
 
   forgetTransaction(): void {
@@ -382,11 +386,6 @@ export class Session {
       own.clear();
     }
     this.forgetTransaction();
-    this.headers = {};
+    this.credentials = {};
   }
-}
-
-/** A request that any valid token may make. */
-function anyRequest(headers: { authorization?: string }) {
-  return { method: "POST", url: "/v1/batch", headers };
 }

@@ -40,8 +40,16 @@ function seatAt(cluster: SimCluster, id: string) {
   const reports = { clusterLog: () => node.clusterLog } as ReportSource;
   const meter = new SimMeter() as unknown as ReadableMeter;
   const log = { info: () => {}, warn: () => {} };
-  const edge = new Edge(node, reports, node.config, node.config.limits, meter, log, () => NOW * 1000);
-  edge.step = () => node.ring.step;
+  const edge = new Edge({
+    node,
+    reports,
+    config: node.config,
+    limits: node.config.limits,
+    meter,
+    log,
+    wallMs: () => NOW * 1000,
+    step: () => node.ring.step,
+  });
   const [cache, operations] = [new TableCache(edge), itemOperations(edge)];
   const ask = async (name: string, input: Input) => {
     const output = await (operations[name] as Operation)(input, new RequestCall(edge, {} as HttpRequest, 0, cache));

@@ -1,10 +1,11 @@
 /** Access control: which token may use which route, what all others are told, and how tokens are made and revoked. */
+
 import assert from "node:assert/strict";
 import { after, before, mock, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { Access } from "../../../src/server/edge/access.js";
 import { hashOfToken, newToken, parseTokens, ROLES, type Role, tokenLine } from "../../../src/server/edge/tokens.js";
-import { permissionFor } from "../../../src/server/http/access-rules.js";
+import { accessRefusal, permissionFor } from "../../../src/server/http/access-rules.js";
 import { openApi } from "../../../src/server/http/openapi/openapi.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
 import { eventually } from "../../eventually.js";
@@ -41,7 +42,7 @@ function bearer(token: string | undefined): { authorization?: string } {
 }
 
 function refusalOf(access: Access, token: string | undefined, method = "GET", url = "/v1/buckets/users/keys/a") {
-  return access.refusal({ method, url, headers: bearer(token) });
+  return accessRefusal(access, { method, url, headers: bearer(token) });
 }
 
 const ADMINS = ["admin"];
@@ -174,7 +175,10 @@ test("a refusal names what is missing", () => {
   assert.deepEqual(write(undefined)?.headers, ["WWW-Authenticate", 'Bearer realm="murmur"']);
   assert.match(write(TOKENS.get("write:users"))?.detail ?? "", /token write-users lacks the role write:carts/);
   assert.match(write("murmur_wrong")?.detail ?? "", /no such token/);
-  assert.match(access.refusal({ url: "/", headers: { authorization: "Basic YQ==" } })?.detail ?? "", /has no token/);
+  assert.match(
+    accessRefusal(access, { url: "/", headers: { authorization: "Basic YQ==" } })?.detail ?? "",
+    /has no token/,
+  );
   const top = refusalOf(access, TOKENS.get("read:users"), "GET", "/v1/top");
   assert.match(top?.detail ?? "", /lacks the role read for all buckets/);
   assert.equal(refusalOf(access, TOKENS.get("read:users"), "GET", "/v1/conflicts?bucket=users"), undefined);
@@ -198,7 +202,7 @@ test("with `anonymous`, a request without a token has all rights, and a wrong to
   assert.equal(refusalOf(access, undefined, "POST", "/v1/drain"), undefined);
   assert.equal(refusalOf(access, newToken())?.status, 401);
   const throughProxy = { method: "GET", url: "/v1/cluster", headers: { authorization: "Basic YQ==" } };
-  assert.equal(access.refusal(throughProxy), undefined, "this header had no meaning before there were tokens");
+  assert.equal(accessRefusal(access, throughProxy), undefined, "this header had no meaning before there were tokens");
 });
 
 test("wrong tokens are answered late, as many as there is room for, and right ones never", () => {
@@ -208,7 +212,7 @@ test("wrong tokens are answered late, as many as there is room for, and right on
     let answered = 0;
     const refuse = (token: string | undefined) => {
       const problem = refusalOf(access, token, "PUT");
-      if (problem !== undefined) access.delay({ headers: bearer(token) }, problem, () => answered++);
+      if (problem !== undefined) access.delay(bearer(token), problem, () => answered++);
     };
     refuse(undefined);
     refuse(TOKENS.get("read"));

@@ -1,7 +1,8 @@
 /** A client of `/v1/events` for tests: keeps all events, and lets a test wait for one. */
+
 import assert from "node:assert/strict";
 import { type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
-import type { EventData } from "../../../src/server/http/routes/events.js";
+import type { EventData } from "../../../src/api/reports/events.js";
 import { EventParser } from "../../../src/util/event-parser.js";
 import { eventually } from "../../eventually.js";
 

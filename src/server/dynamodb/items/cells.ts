@@ -18,7 +18,6 @@ import type { View } from "../../../core/crdt/lattice.js";
 import { asBuffer } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
 import { TimeSlices } from "../../edge/queues/time-slices.js";
-import { resultOf } from "../../http/routes/read-key.js";
 import { DynamoError } from "../errors.js";
 import type { Item } from "../values/value.js";
 import { NodeFailure, throttled } from "./failures.js";
@@ -81,7 +80,7 @@ export class Cells {
     const startedMs = performance.now();
     return new Promise((resolve, reject) =>
       this.edge.reads.read(this.readOf(cell, level, this.edge.limits.requestDeadlineMs), (outcome) => {
-        this.edge.record("read", cell.bucket, level, resultOf(outcome), startedMs);
+        this.edge.record("read", cell.bucket, level, outcome, startedMs);
         if (outcome.ok) resolve(outcome.view);
         else if (!isConsistent && level !== "ONE" && lacksMajority(outcome)) resolve(this.read(cell, false, "ONE"));
         else reject(new NodeFailure(outcome.failure));
@@ -111,7 +110,7 @@ export class Cells {
     const startedMs = performance.now();
     const request = { keys, deadlineMs: this.deadlineMs(keys.length) };
     const outcome = await new Promise<ReadTogetherOutcome>((done) => this.edge.reads.readTogether(request, done));
-    this.recordAll("read", keys, outcome, startedMs);
+    this.edge.recordTogether({ reads: keys }, outcome, startedMs);
     if (!outcome.ok) throw new NodeFailure(outcome.failure);
     return outcome.views;
   }
@@ -140,7 +139,7 @@ export class Cells {
     const request = { bucket, key, sort, op, context: EMPTY_CONTEXT, condition, takesLatest: true, level, deadlineMs };
     return new Promise((resolve, reject) =>
       this.edge.node.write(request, (outcome: WriteOutcome) => {
-        this.edge.record("write", bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+        this.edge.record("write", bucket, level, outcome, startedMs);
         if (outcome.ok) resolve();
         else reject(new NodeFailure(outcome.failure));
       }),
@@ -153,7 +152,7 @@ export class Cells {
     const outcome = await new Promise<TransactOutcome>((done) =>
       this.edge.reads.transact({ writes, checks, deadlineMs }, done),
     );
-    this.recordAll("write", writes, outcome, startedMs);
+    this.edge.recordTogether({ writes }, outcome, startedMs);
     if (!outcome.ok) throw new NodeFailure(outcome.failure);
   }
 
@@ -174,20 +173,8 @@ export class Cells {
     const startedMs = performance.now();
     const reads = cells.map((cell) => this.readOf(cell, level, this.deadlineMs(cells.length)));
     const outcome = await new Promise<BatchOutcome>((done) => edge.reads.batch({ reads, writes: [] }, done));
-    for (const [at, each] of outcome.reads.entries())
-      edge.count("read", (cells[at] as Cell).bucket, level, resultOf(each));
-    edge.timeBatch(new Set(cells.map(({ bucket }) => bucket)), startedMs);
+    for (const [at, each] of outcome.reads.entries()) edge.count("read", (cells[at] as Cell).bucket, level, each);
+    edge.timeBatch(cells, startedMs);
     return [...outcome.reads];
-  }
-
-  private recordAll(
-    operation: "read" | "write",
-    cells: readonly Pick<Cell, "bucket">[],
-    outcome: Outcome,
-    startedMs: number,
-  ): void {
-    for (const { bucket } of cells)
-      this.edge.count(operation, bucket, "QUORUM", outcome.ok ? "ok" : outcome.failure.kind);
-    this.edge.timeBatch(new Set(cells.map(({ bucket }) => bucket)), startedMs);
   }
 }

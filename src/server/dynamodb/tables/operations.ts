@@ -112,7 +112,7 @@ function named<Request extends { readonly TableName: string }>(shape: Shape<Requ
 function administer(call: RequestCall, name: string): Lifecycle {
   const { edge, request } = call;
   call.requireRole("admin", name);
-  const [token, address] = [edge.access?.tokenOf(request)?.id, request.socket.remoteAddress];
+  const [token, address] = [edge.access?.tokenOf(request.headers)?.id, request.socket.remoteAddress];
   edge.log.info("administration", { request: `${targetOf(request).name} ${name}`, token, address });
   return new Lifecycle(edge, operatorOf(call), call.caller);
 }

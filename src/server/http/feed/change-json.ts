@@ -1,9 +1,11 @@
 /**
  * A page of changes as JSON. A value has the fields that it has in the answer to a batch.
  */
+
 import { z } from "zod";
 import { count, flag, report, type TypeOf, text } from "../../../api/reports/fields.js";
 import { DATE } from "../../../api/reports/reports.js";
+import { siblingOf } from "../../../api/value-json.js";
 import type { ReadOutcome } from "../../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
@@ -11,7 +13,7 @@ import type { FeedChange } from "../../../core/feed/feed-api.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
 import { contextText } from "../headers.js";
-import { type MergedOutcome, mergeReads, siblingOf } from "../sibling-answers.js";
+import { type MergedOutcome, mergeReads } from "../sibling-answers.js";
 
 const VALUE_FIELDS = {
   contentType: text("The type with which the value was written."),

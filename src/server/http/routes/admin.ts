@@ -3,8 +3,8 @@
  * description of the API. Each is one declaration (route.ts), and server/admin-app.ts serves them.
  */
 
-import { badRequest, overloaded, Problem } from "../../../api/problem.js";
-import { quoted, timeoutMsOf } from "../../../api/query.js";
+import { badRequest, overloaded, Problem, quoted } from "../../../api/problem.js";
+import { timeoutMsOf } from "../../../api/query.js";
 import { withJsonSchema } from "../../../api/reports/fields.js";
 import * as reports from "../../../api/reports/reports.js";
 import { SETTINGS } from "../../../api/reports/settings-reports.js";
@@ -14,6 +14,7 @@ import { BACKUP_HOLD_ROUTES } from "./backup-hold.js";
 import { BUCKET_ROUTES } from "./buckets.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";
 import { DROP_BUCKET_ROUTE } from "./drop-bucket.js";
+import { LISTENER } from "./events.js";
 import { FEED_ROUTES } from "./feeds.js";
 import { GENERATIONS_ROUTE } from "./generations.js";
 import { INDEX_ROUTES } from "./indexes.js";
@@ -224,7 +225,7 @@ export const ROUTES: readonly Route[] = [
   route({
     method: "GET",
     path: "/v1/events",
-    role: "metrics",
+    role: LISTENER.role,
     name: "getEvents",
     summary: "A live stream of what happens at this node, as Server-Sent Events.",
     description: "The data of each event is JSON: see the schemas HelloEvent, MemberEvent, StatsEvent and ByeEvent.",

@@ -2,8 +2,7 @@
  * The routes by which a backup holds transactions while it opens its snapshots: see core/agreement/transactions/backup-hold.ts.
  */
 import { createHash } from "node:crypto";
-import { badRequest } from "../../../api/problem.js";
-import { quoted } from "../../../api/query.js";
+import { badRequest, quoted } from "../../../api/problem.js";
 import { flag, report, type TypeOf, text, texts } from "../../../api/reports/fields.js";
 import type { HoldOutcome } from "../../../core/node/cluster-hold.js";
 import { flagParameter, type Parameter, type Route, route } from "./route.js";

@@ -17,7 +17,7 @@ import {
   isBucketName,
   keyMistake,
 } from "../../../api/address.js";
-import { limitProblem, Problem } from "../../../api/problem.js";
+import { limitProblem, Problem, quoted } from "../../../api/problem.js";
 import {
   cellRefusal,
   defaultQuery,
@@ -27,7 +27,6 @@ import {
   LEVEL_PARAMETER,
   type Operation,
   PARAMETERS,
-  quoted,
   sortBytesMax,
   sortRefusal,
 } from "../../../api/query.js";

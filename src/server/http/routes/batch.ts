@@ -9,6 +9,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { BATCH_PATH, isBatch } from "../../../api/address.js";
 import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
+import { siblingOf } from "../../../api/value-json.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
 import type {
@@ -22,7 +23,6 @@ import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
 import { editJson, type Fields } from "../../../core/crdt/map-fields.js";
-import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
 import { attemptOf, contextText, idKeyOf } from "../headers.js";
@@ -31,15 +31,15 @@ import { changedValue, isPostKind, JSON_TYPE, typeRefusal } from "../operations.
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { bodyEncodingRefusal, withBody } from "../server/body.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
-import { type MergedOutcome, mergeReads, siblingOf } from "../sibling-answers.js";
+import { type MergedOutcome, mergeReads } from "../sibling-answers.js";
 import { type ParsedBatch, parseBatch } from "./batch-request.js";
-import { resultOf } from "./read-key.js";
 import { deleteOptions } from "./write-key.js";
 
 /** Answers a batch, now or later. False if the request has another path. */
-export function handleBatch(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+export function handleBatch(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
   if (!isBatch(request.url as string)) return false;
   const problem = beginBatch(edge, request, response);
   if (problem !== undefined) refuse(edge, request, response, problem);
@@ -47,7 +47,7 @@ export function handleBatch(edge: Edge, request: HttpRequest, response: HttpResp
 }
 
 /** Begins the request, or returns why it is refused. */
-function beginBatch(edge: Edge, request: HttpRequest, response: HttpResponse): Problem | undefined {
+function beginBatch(edge: HttpEdge, request: HttpRequest, response: HttpResponse): Problem | undefined {
   const { headers, method, url } = request;
   if (method !== "POST") return methodNotAllowed(method, "POST");
   if (url !== BATCH_PATH) return badRequest("a batch takes no query parameters; its options are fields of its body");
@@ -62,7 +62,7 @@ function beginBatch(edge: Edge, request: HttpRequest, response: HttpResponse): P
   return withBody(
     { edge, request, response },
     { what: "a batch", bytesMax: edge.limits.batchBytesMax },
-    (body) => admitted(edge, allowed(edge, request, parseBatch(edge, body, { idKey, attempt, ...options }))),
+    (body) => enterItems(edge, request, parseBatch(edge, body, { idKey, attempt, ...options })),
     (parsed, bodyBytes) => run(edge, response, parsed, bodyBytes),
   );
 }
@@ -72,19 +72,15 @@ function conditionRefusal(headers: IncomingHttpHeaders): Problem | undefined {
   return badRequest("a batch has no conditions in its headers: give each write its own ifAbsent, ifVersion or fence");
 }
 
-/** Refuses a batch unless the token has the roles for the buckets of all its items. */
-function allowed(edge: Edge, request: HttpRequest, parsed: ParsedBatch | Problem): ParsedBatch | Problem {
+/** Checks the token's roles, and counts all items as requests under way. Until now the batch has counted as one. */
+function enterItems(edge: HttpEdge, request: HttpRequest, parsed: ParsedBatch | Problem): ParsedBatch | Problem {
   if (parsed instanceof Problem) return parsed;
-  const lost = lostHeadersRefusal(request, parsed.request.writes);
-  return lost ?? edge.access?.batchRefusal(request, parsed.request) ?? parsed;
+  const items = parsed.request;
+  const refusal = lostHeadersRefusal(request, items.writes) ?? edge.access?.itemsRefusal(request.headers, items);
+  return refusal ?? edge.enter(0, itemsOf(parsed) - 1) ?? parsed;
 }
 
-/** Counts all items as requests under way. Until its body is parsed, a batch counts as one. */
-function admitted(edge: Edge, parsed: ParsedBatch | Problem): ParsedBatch | Problem {
-  return parsed instanceof Problem ? parsed : (edge.enter(0, itemsOf(parsed) - 1) ?? parsed);
-}
-
-function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: number): void {
+function run(edge: HttpEdge, response: HttpResponse, batch: ParsedBatch, bodyBytes: number): void {
   const startedMs = performance.now();
   edge.slowHttp.describe(response, () => ({
     operation: "batch",
@@ -120,7 +116,7 @@ function run(edge: Edge, response: HttpResponse, batch: ParsedBatch, bodyBytes: 
   }
 }
 
-function warnOfSiblings({ siblingWarnings }: Edge, { request }: ParsedBatch, outcome: BatchOutcome): void {
+function warnOfSiblings({ siblingWarnings }: HttpEdge, { request }: ParsedBatch, outcome: BatchOutcome): void {
   const outcomes = [...outcome.reads, ...outcome.writes];
   for (const [index, { bucket, key }] of [...request.reads, ...request.writes].entries()) {
     const itemOutcome = outcomes[index];
@@ -133,9 +129,9 @@ function itemsOf({ request }: ParsedBatch): number {
   return Math.max(1, request.reads.length + request.writes.length);
 }
 
-function record(edge: Edge, { request }: ParsedBatch, outcome: BatchOutcome, startedMs: number): void {
+function record(edge: HttpEdge, { request }: ParsedBatch, outcome: BatchOutcome, startedMs: number): void {
   for (const [index, { bucket, level }] of request.reads.entries()) {
-    edge.count("read", bucket, level, resultOf(outcome.reads[index] as ReadOutcome));
+    edge.count("read", bucket, level, outcome.reads[index] as ReadOutcome);
   }
   // Increments of one counter are added up into one write, and share its outcome.
   const times = new Map<WriteOutcome, number>();
@@ -145,13 +141,12 @@ function record(edge: Edge, { request }: ParsedBatch, outcome: BatchOutcome, sta
     const count = times.get(written);
     if (count === undefined) continue;
     times.delete(written);
-    edge.count("write", bucket, level, written.ok ? "ok" : written.failure.kind, count);
+    edge.count("write", bucket, level, written, count);
   }
-  const buckets = [...request.reads, ...request.writes].map(({ bucket }) => bucket);
-  edge.timeBatch(buckets, startedMs);
+  edge.timeBatch([...request.reads, ...request.writes], startedMs);
 }
 
-function readResult(edge: Edge, outcome: MergedOutcome, request: ReadRequest, hasDetails: boolean): object {
+function readResult(edge: HttpEdge, outcome: MergedOutcome, request: ReadRequest, hasDetails: boolean): object {
   if (!outcome.ok) return failedResult(outcome.failure);
   const { contents } = outcome.view;
   const [content] = contents;

@@ -3,8 +3,7 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
-import { badRequest, Problem } from "../../../api/problem.js";
-import { quoted } from "../../../api/query.js";
+import { badRequest, Problem, quoted } from "../../../api/problem.js";
 import {
   BUCKETS,
   type BucketsReport,

@@ -11,7 +11,6 @@ import { badRequest, methodNotAllowed, overloaded, Problem } from "../../../api/
 import { type KeyQuery, parseQuery } from "../../../api/query.js";
 import type { Failed } from "../../../core/coordinator/coordinator.js";
 import type { ChangesOutcome, ChangesPage, ChangesRefusal } from "../../../core/feed/feed-api.js";
-import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { type ChangeJson, type ChangePageJson, changesJson } from "../feed/change-json.js";
 import { type Listing, ListingPage, listingCursor, listingIn } from "../feed/listing.js";
@@ -19,11 +18,12 @@ import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { fail, refuse, sendProblem, sendText } from "../server/responses.js";
 import { wrappedType } from "./batch.js";
 
 interface ChangesCall {
-  readonly edge: Edge;
+  readonly edge: HttpEdge;
   readonly request: HttpRequest;
   readonly response: HttpResponse;
   readonly bucket: string;
@@ -31,7 +31,7 @@ interface ChangesCall {
 }
 
 /** Answers a request for changes, now or later. False if the request has another path. */
-export function handleChanges(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+export function handleChanges(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
   const bucket = changesBucket(request.url as string);
   if (bucket === undefined) return false;
   const query = queryOf(edge, request, bucket);
@@ -40,7 +40,7 @@ export function handleChanges(edge: Edge, request: HttpRequest, response: HttpRe
   return true;
 }
 
-function queryOf(edge: Edge, { method, url }: HttpRequest, bucket: string): KeyQuery | Problem {
+function queryOf(edge: HttpEdge, { method, url }: HttpRequest, bucket: string): KeyQuery | Problem {
   if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
   if (method !== "GET" && method !== "HEAD") return methodNotAllowed(method, "GET, HEAD");
   const query = parseQuery("changes", splitTarget(url as string).queryText, edge.bucket(bucket), edge.limits);
@@ -54,7 +54,7 @@ async function answer(call: ChangesCall): Promise<void> {
   const { edge, request, response, bucket } = call;
   const page = (await missingFeed(call)) ?? (await pageOf(call));
   // The token may have been revoked while the request waited.
-  const answered = edge.access?.rolesRefusal(request, [{ role: "read", bucket }]) ?? page;
+  const answered = edge.access?.rolesRefusal(request.headers, [{ role: "read", bucket }]) ?? page;
   if (answered instanceof Problem) sendProblem(edge, response, answered);
   else sendText(edge, response, 200, JSON_TYPE, answerText(answered, call.query.values));
 }

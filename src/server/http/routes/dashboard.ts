@@ -4,11 +4,11 @@
  */
 
 import { splitTarget } from "../../../api/address.js";
-import type { Edge } from "../../edge/edge.js";
 import { prefers } from "../headers.js";
 import { JSON_TYPE } from "../operations.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { send } from "../server/responses.js";
 import { WEB_PATH, type WebFile, webAnswer, webFile, webPage } from "../web-files.js";
 
@@ -30,7 +30,7 @@ export function dashboardFile(request: HttpRequest): WebFile | undefined {
   return page;
 }
 
-export function sendDashboardFile(edge: Edge, request: HttpRequest, response: HttpResponse, file: WebFile): void {
+export function sendDashboardFile(edge: HttpEdge, request: HttpRequest, response: HttpResponse, file: WebFile): void {
   const { status, headers, body } = webAnswer(file, request.headers);
   // Others get JSON at `/`, so a cache must tell them apart.
   send(edge, response, status, file === page ? [...headers, "Vary", "Accept"] : headers, body);

@@ -18,11 +18,13 @@ import type { EventData, StatsEvent } from "../../../api/reports/events.js";
 import type { Edge } from "../../edge/edge.js";
 import type { ReadableMeter } from "../../edge/request-sampler.js";
 import { RequestSampler, toThousandths, totalOf } from "../../edge/request-sampler.js";
+import type { Permission } from "../../edge/tokens.js";
 import { SECONDS_KEPT } from "../../survey/history.js";
 import type { Survey } from "../../survey/survey.js";
 import { DRAINING } from "../server/connections.js";
 
-export type { EventData, MemberEvent, Rates, StatsEvent } from "../../../api/reports/events.js";
+/** What the token of a listener must allow, for as long as it listens. */
+export const LISTENER: Permission = { role: "metrics", bucket: undefined };
 
 const LAG_CHECK_MS = 20;
 const MS_PER_SECOND = 1000;
@@ -193,7 +195,7 @@ export class Events {
     const sendAll = () => {
       for (const listener of this.listeners) {
         // The listener's token may have been revoked, or has expired.
-        if (this.edge.access?.refusal(listener.request) === undefined) this.send(listener, HEARTBEAT);
+        if (this.edge.access?.refusal(listener.request.headers, LISTENER) === undefined) this.send(listener, HEARTBEAT);
         else listener.response.end();
       }
     };

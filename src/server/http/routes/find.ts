@@ -9,8 +9,9 @@ import {
   isBucketName,
   splitTarget,
 } from "../../../api/address.js";
-import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
-import { parseQuery, quoted } from "../../../api/query.js";
+import { badRequest, methodNotAllowed, Problem, quoted } from "../../../api/problem.js";
+import { parseQuery } from "../../../api/query.js";
+import { siblingOf } from "../../../api/value-json.js";
 import { declaredFields, type Index } from "../../../core/config/bucket-features.js";
 import { indexRefusal, parseFields } from "../../../core/config/index-definition.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
@@ -19,13 +20,12 @@ import { queryFault } from "../../../core/indexes/terms.js";
 import { equalBytes, utf8 } from "../../../util/bytes.js";
 import { hash128 } from "../../../util/hash.js";
 import { nearestName } from "../../../util/text.js";
-import type { Edge } from "../../edge/edge.js";
 import { contextText } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { JSON_TYPE } from "../operations.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, refuse, sendText } from "../server/responses.js";
-import { siblingOf } from "../sibling-answers.js";
 import { sendFailure } from "./read-key.js";
 
 const PATH = /^\/v1\/buckets\/([^/]*)\/indexes\/([^/]*)$/;
@@ -39,7 +39,7 @@ interface FindTarget {
 }
 
 /** Answers a query, now or later. False if the request has another path. */
-export function handleFind(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+export function handleFind(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
   const { path, queryText } = splitTarget(request.url as string);
   const [, bucket, name] = PATH.exec(path) ?? [];
   if (bucket === undefined || name === undefined) return false;
@@ -50,7 +50,7 @@ export function handleFind(edge: Edge, request: HttpRequest, response: HttpRespo
 
 /** Begins the request, or returns why it is refused. */
 function beginFind(
-  edge: Edge,
+  edge: HttpEdge,
   { method }: HttpRequest,
   response: HttpResponse,
   { bucket, name, queryText }: FindTarget,
@@ -80,8 +80,8 @@ function beginFind(
     { bucket, index: name, query, isReverse, after, itemsMax, level, deadlineMs, hedge },
     guarded(edge, response, (outcome) => {
       edge.leave(0);
-      edge.count("read", bucket, level, outcome.ok ? "ok" : outcome.failure.kind);
-      edge.recordPage("find", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+      edge.count("read", bucket, level, outcome);
+      edge.recordPage("find", bucket, outcome, startedMs);
       if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
       const items = outcome.items.map((item) => itemOf(bucket, item, settings.isAgreed === true));
       const next = outcome.next === undefined ? null : pageTokenOf(scope, outcome.next);
@@ -92,7 +92,7 @@ function beginFind(
 }
 
 /** The index that is in effect under this name, or why there is none. */
-function indexNamed({ node, config }: Edge, bucket: string, name: string): Index | Problem {
+function indexNamed({ node, config }: HttpEdge, bucket: string, name: string): Index | Problem {
   const indexes = node.features().get(bucket)?.indexes ?? [];
   const index = indexes.find((each) => each.name === name);
   if (index !== undefined) return index;

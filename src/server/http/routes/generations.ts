@@ -4,8 +4,7 @@
  */
 
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
-import { badRequest, Problem } from "../../../api/problem.js";
-import { quoted } from "../../../api/query.js";
+import { badRequest, Problem, quoted } from "../../../api/problem.js";
 import { GENERATIONS } from "../../../api/reports/layout-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { mayBeLate } from "../../edge/caller-watch.js";

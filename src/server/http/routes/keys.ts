@@ -6,8 +6,8 @@
 
 import { keyAddress, splitTarget } from "../../../api/address.js";
 import { methodNotAllowed, Problem } from "../../../api/problem.js";
-import type { Edge } from "../../edge/edge.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { refuse } from "../server/responses.js";
 import { read } from "./read-key.js";
 import { post, put, remove } from "./write-key.js";
@@ -15,7 +15,7 @@ import { post, put, remove } from "./write-key.js";
 export const KEY_METHODS = "GET, HEAD, PUT, DELETE, POST";
 
 /** Answers a request about a key, now or later. False if the request has another path. */
-export function handleKey(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+export function handleKey(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
   const { path, queryText } = splitTarget(request.url as string);
   const address = keyAddress(path, edge.limits.keyBytesMax);
   if (address === undefined) return false;

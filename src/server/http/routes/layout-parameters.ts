@@ -3,8 +3,7 @@
  */
 
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
-import { badRequest, type Problem } from "../../../api/problem.js";
-import { quoted } from "../../../api/query.js";
+import { badRequest, type Problem, quoted } from "../../../api/problem.js";
 import { type Changeable, NO_TTL } from "../../../core/config/bucket-overrides.js";
 import type { Replication } from "../../../core/config/cluster.js";
 import { NAME_SCHEMA } from "../openapi/schemas.js";

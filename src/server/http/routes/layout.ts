@@ -2,8 +2,7 @@
  * Changes of the layout. Edits are staged in the cluster log; the plan shows what they would move; a commit begins it.
  */
 
-import { badRequest, Problem } from "../../../api/problem.js";
-import { quoted } from "../../../api/query.js";
+import { badRequest, Problem, quoted } from "../../../api/problem.js";
 import { LAYOUT, type LayoutReport, MEMBERS, PLAN } from "../../../api/reports/layout-reports.js";
 import { indispensable } from "../../../core/cluster-log/next-command.js";
 import { type Command, isBeingRemoved } from "../../../core/cluster-log/state.js";

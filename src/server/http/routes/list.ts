@@ -11,8 +11,8 @@ import { orderedToken } from "../../../core/replica/rows.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken, positionIn } from "../../../util/page-token.js";
-import type { Edge } from "../../edge/edge.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, refuse, sendText } from "../server/responses.js";
 import { sendFailure } from "./read-key.js";
 
@@ -26,7 +26,7 @@ export function readPageToken(bucket: string, text: string): ListPosition | unde
 }
 
 /** Answers a listing, now or later. False if the request has another path. */
-export function handleList(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+export function handleList(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
   const { path, queryText } = splitTarget(request.url as string);
   const bucket = bucketAddress(path);
   if (bucket === undefined) return false;
@@ -37,7 +37,7 @@ export function handleList(edge: Edge, request: HttpRequest, response: HttpRespo
 
 /** Begins the request, or returns why it is refused. */
 function beginList(
-  edge: Edge,
+  edge: HttpEdge,
   request: HttpRequest,
   response: HttpResponse,
   bucket: string,
@@ -59,7 +59,7 @@ function beginList(
     { bucket, after, prefix, keysMax, level, deadlineMs, hedge },
     guarded(edge, response, (outcome) => {
       edge.leave(0);
-      edge.recordPage("list", bucket, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+      edge.recordPage("list", bucket, outcome, startedMs);
       if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
       const keys = outcome.keys.filter((key) => isUtf8(key)).map((key) => asBuffer(key).toString());
       const binary = keys.length === outcome.keys.length ? undefined : outcome.keys.filter((key) => !isUtf8(key));

@@ -70,7 +70,7 @@ async function publish({ edge, request, response, query: { channel } }: RouteCal
   const bytesMax = edge.limits.valueBytesMax;
   const bodyBytes = expectedBytes(request.headers, bytesMax);
   const refusal =
-    edge.access?.rolesRefusal(request, [{ role: "write", bucket: scopeOf(channel) }]) ?? edge.enter(bodyBytes);
+    edge.access?.rolesRefusal(request.headers, [{ role: "write", bucket: scopeOf(channel) }]) ?? edge.enter(bodyBytes);
   if (refusal instanceof Problem) return refusal;
   return new Promise<z.infer<typeof PUBLISHED> | typeof ANSWERED>((resolve) => {
     readBody(edge, request, response, { what: "a message", bytesMax }, (bytes) => {

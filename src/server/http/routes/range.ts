@@ -5,8 +5,9 @@
 
 import type { IncomingHttpHeaders } from "node:http";
 import { type Address, partitionAddress, splitTarget } from "../../../api/address.js";
-import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
-import { type KeyQuery, parseQuery, quoted } from "../../../api/query.js";
+import { badRequest, methodNotAllowed, Problem, quoted } from "../../../api/problem.js";
+import { type KeyQuery, parseQuery } from "../../../api/query.js";
+import { siblingOf } from "../../../api/value-json.js";
 import { ownersCount } from "../../../core/config/cluster.js";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { readLevelBefore } from "../../../core/coordinator/quorum.js";
@@ -14,7 +15,6 @@ import type { LivingCell, RangeOutcome } from "../../../core/coordinator/range.j
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import { asBuffer, compareBytes } from "../../../util/bytes.js";
 import { timeLeftMs } from "../../../util/request-time.js";
-import type { Edge } from "../../edge/edge.js";
 import { tableWriteRefusal } from "../../edge/table-buckets.js";
 import { addTiming, contextText } from "../headers.js";
 import { answerText } from "../json-values.js";
@@ -22,8 +22,8 @@ import { JSON_TYPE } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { hasBody } from "../server/body.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
-import { siblingOf } from "../sibling-answers.js";
 import { worstProblem, wrappedType } from "./batch.js";
 import { sendFailure } from "./read-key.js";
 
@@ -77,7 +77,7 @@ function deleteRange(call: HttpCall): Problem | undefined {
         { reads: [], writes },
         guarded(edge, response, ({ writes: outcomes }) => {
           edge.leave(0, others);
-          for (const each of outcomes) edge.count("write", address.bucket, level, each.ok ? "ok" : each.failure.kind);
+          for (const each of outcomes) edge.count("write", address.bucket, level, each);
           const problem = failureOf(writes, outcomes);
           finish(problem);
           if (problem === undefined) answer(edge, response, outcome);
@@ -96,7 +96,7 @@ function clearRange({ edge, response, address, checkedAtStep }: HttpCall, query:
     { ...address, ...boundsOf(query), level, deadlineMs, checkedAtStep },
     guarded(edge, response, (outcome) => {
       edge.leave(0);
-      edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+      edge.record("write", address.bucket, level, outcome, startedMs);
       if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
       const headers: string[] = [];
       addTiming(headers, outcome.replicas);
@@ -133,13 +133,13 @@ function failureOf(writes: readonly WriteRequest[], outcomes: readonly WriteOutc
   return worstProblem(failures, outcomes, placeOf);
 }
 
-function answer(edge: Edge, response: HttpResponse, { cells, next }: Found): void {
+function answer(edge: HttpEdge, response: HttpResponse, { cells, next }: Found): void {
   const body = { deleted: cells.length, next: next === undefined ? null : asBuffer(next).toString() };
   sendText(edge, response, 200, JSON_TYPE, JSON.stringify(body));
 }
 
 /** Answers a request for a range, now or later. False if the request has another path. */
-export function handleRange(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+export function handleRange(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
   const { path, queryText } = splitTarget(request.url as string);
   const address = partitionAddress(path, edge.limits.keyBytesMax);
   if (address === undefined) return false;
@@ -171,7 +171,7 @@ function beginRange(call: HttpCall): Problem | undefined {
     asked,
     guarded(edge, response, (outcome) => {
       edge.leave(0);
-      edge.record("read", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+      edge.record("read", address.bucket, level, outcome, startedMs);
       if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
       const next = outcome.next === undefined ? null : asBuffer(outcome.next).toString();
       const headers: string[] = [];

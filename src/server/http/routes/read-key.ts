@@ -10,32 +10,22 @@ import type { Address } from "../../../api/address.js";
 import { viewOfPart } from "../../../api/collection-parts.js";
 import { Problem } from "../../../api/problem.js";
 import type { KeyQuery } from "../../../api/query.js";
-import type { Failure, ReadOutcome } from "../../../core/coordinator/coordinator.js";
+import { contentTypeToSend, expiryText, siblingOf } from "../../../api/value-json.js";
+import type { Failure } from "../../../core/coordinator/coordinator.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
-import { type Content, hasValue } from "../../../core/crdt/lattice.js";
+import type { Content } from "../../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
-import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
-import { expiryText } from "../expiry.js";
-import {
-  acceptsEnvelope,
-  addTiming,
-  contentTypeToSend,
-  ENVELOPE_TYPE,
-  isActiveContent,
-  keyHeaders,
-  startMs,
-  tookMs,
-} from "../headers.js";
+import { acceptsEnvelope, addTiming, ENVELOPE_TYPE, isActiveContent, keyHeaders, startMs, tookMs } from "../headers.js";
 import { unmetStatus } from "../preconditions.js";
 import { rememberingParser } from "../repeated-query.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, sendProblem, sendTogether } from "../server/responses.js";
 import {
   type MergedOutcome,
   mergeSiblings,
   type SiblingsBody,
-  siblingOf,
   siblingsBody,
   siblingsType,
 } from "../sibling-answers.js";
@@ -87,7 +77,7 @@ export function read(call: HttpCall): Problem | undefined {
   const startedMs = performance.now();
   const finish = guarded(edge, response, (outcome: MergedOutcome) => {
     edge.leave(0);
-    edge.record("read", address.bucket, level, resultOf(outcome), startedMs);
+    edge.record("read", address.bucket, level, outcome, startedMs);
     if (!outcome.ok) sendFailure(edge, response, outcome.failure);
     else answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) });
   });
@@ -107,7 +97,7 @@ export function read(call: HttpCall): Problem | undefined {
  * has the ETag of the present value.
  */
 export function sendFailure(
-  edge: Edge,
+  edge: HttpEdge,
   response: HttpResponse,
   failure: Failure,
   owner?: ContextKey,
@@ -117,11 +107,6 @@ export function sendFailure(
   const headers = owner && context ? keyHeaders(owner, context, replicas, "", true).list : [];
   if (headers.length === 0) addTiming(headers, replicas);
   sendProblem(edge, response, problemOf(failure, [...headers, ...more]));
-}
-
-export function resultOf(outcome: ReadOutcome): string {
-  if (!outcome.ok) return outcome.failure.kind;
-  return hasValue(outcome.view) ? "ok" : "not-found";
 }
 
 function answer({ edge, request, response, address }: HttpCall, query: KeyQuery, outcome: Found): void {
@@ -172,14 +157,14 @@ function formOf({ view: { contents }, isMerged }: Found, accept: string | undefi
 /** The status for no value, one value, and several. */
 const STATUS_OF = [404, 200, 300];
 
-function sendSiblings(edge: Edge, response: HttpResponse, headers: string[], siblings: SiblingsBody): void {
+function sendSiblings(edge: HttpEdge, response: HttpResponse, headers: string[], siblings: SiblingsBody): void {
   const { contentType, body } = siblings;
   headers.push(...REVALIDATE, ...ISOLATE, "Content-Type", contentType, "Content-Length", String(body.length));
   if (isActiveContent(contentType)) headers.push("Content-Disposition", "attachment");
   sendTogether(edge, response, 300, headers, body);
 }
 
-function sendContent(edge: Edge, response: HttpResponse, headers: string[], content: Content): void {
+function sendContent(edge: HttpEdge, response: HttpResponse, headers: string[], content: Content): void {
   const contentType = contentTypeToSend(content.contentType);
   const { value } = content;
   headers.push(...REVALIDATE, ...ISOLATE, "Content-Type", contentType, "Content-Length", String(value.length));

@@ -13,17 +13,16 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ZodType } from "zod";
 import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../../../api/address.js";
-import { badRequest, Problem, type ProblemCode } from "../../../api/problem.js";
-import { quoted } from "../../../api/query.js";
+import { badRequest, Problem, type ProblemCode, quoted } from "../../../api/problem.js";
 import type { TypeOf } from "../../../api/reports/fields.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import type { Limits } from "../../../core/config/limits.js";
 import type { Log } from "../../../core/ports.js";
 import type { CallerWatch } from "../../edge/caller-watch.js";
-import type { Edge } from "../../edge/edge.js";
 import type { RequiredRole } from "../../edge/tokens.js";
 import type { Survey } from "../../survey/survey.js";
 import { COUNT_SCHEMA, type Json } from "../openapi/schemas.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import type { Events } from "./events.js";
 import type { Subscriptions } from "./subscriptions.js";
 
@@ -42,7 +41,7 @@ export interface Parameter<Value> {
 
 /** What the handlers of all routes of a node may use. */
 export interface Services {
-  readonly edge: Edge;
+  readonly edge: HttpEdge;
   readonly events: Events;
   readonly subscriptions: Subscriptions;
   readonly survey: Survey;
@@ -91,7 +90,7 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   /** The refusals that the description names. Default: only that of an unknown host. */
   readonly problems?: readonly ProblemCode[];
   /** Why this node does not have the route at all. It is asked before the parameters are. */
-  refusal?(edge: Edge): Problem | undefined;
+  refusal?(edge: HttpEdge): Problem | undefined;
   handle(call: RouteCall<Query>): Handled<Schema> | Promise<Handled<Schema>>;
 }
 

@@ -36,11 +36,11 @@ export const SLOW_ROUTE: Route = route({
 async function slowRequests({ edge, survey, request, query }: RouteCall<SlowQuery>): Promise<SlowReport | Problem> {
   const { access } = edge;
   const { bucket, id, limit } = query;
-  const hasRole: HasRole = (role, name) => access?.hasRole(request, { role, bucket: name }) ?? true;
-  const granted = access?.tokenOf(request)?.grants.flatMap(({ buckets }) => buckets ?? []) ?? [];
+  const hasRole: HasRole = (role, name) => access?.hasRole(request.headers, { role, bucket: name }) ?? true;
+  const granted = access?.tokenOf(request.headers)?.grants.flatMap(({ buckets }) => buckets ?? []) ?? [];
   const seesAll = maySee(hasRole, bucket);
   const seesSome = seesAll || (bucket === undefined && granted.some((name) => maySee(hasRole, name)));
-  const refusal = seesSome ? undefined : access?.rolesRefusal(request, [{ role: "read", bucket }]);
+  const refusal = seesSome ? undefined : access?.rolesRefusal(request.headers, [{ role: "read", bucket }]);
   if (refusal !== undefined) return refusal;
   // Peers know neither the token nor the id, so they must not apply the limit before those do.
   const report = await survey.slow(bucket, seesAll && id === undefined ? limit : SLOW_REQUESTS_MAX);

@@ -4,12 +4,14 @@
  * One stream serves any number of channels and patterns, and later requests change them. Behind a load balancer such a
  * request reaches any node, so each stream has an inbox, named by its id, to which that node passes the change on.
  */
+
 import { randomUUID } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { overloaded, Problem } from "../../../api/problem.js";
 import type { Cancel } from "../../../core/ports.js";
 import { type PublishedMessage, scopeOf, type Topic } from "../../../core/pubsub/pubsub.js";
 import { asBuffer, textOf } from "../../../util/bytes.js";
+import { ANY_TOKEN } from "../../edge/access.js";
 import type { Edge } from "../../edge/edge.js";
 import { DRAINING } from "../server/connections.js";
 import { beginEvents } from "./events.js";
@@ -25,7 +27,7 @@ const NO_SUCH_STREAM = new Problem("not-found", "no node that was reached has th
 /** Why the token of a request may not subscribe to these topics. */
 export function topicsRefusal(edge: Edge, request: IncomingMessage, topics: readonly Topic[]): Problem | undefined {
   const needs = topics.map(({ name }) => ({ role: "read" as const, bucket: scopeOf(name) }));
-  return edge.access?.rolesRefusal(request, needs);
+  return edge.access?.rolesRefusal(request.headers, needs);
 }
 
 export class Subscriptions {
@@ -146,7 +148,8 @@ class Stream {
     // The token may have been revoked, has expired, or has lost a role.
     const { access } = this.edge;
     const needs = () => [...new Set(this.scopes.values())].map((bucket) => ({ role: "read" as const, bucket }));
-    const refusal = access?.refusal(this.request) ?? access?.rolesRefusal(this.request, needs());
+    const { headers } = this.request;
+    const refusal = access?.refusal(headers, ANY_TOKEN) ?? access?.rolesRefusal(headers, needs());
     if (refusal === undefined) this.send("heartbeat", { cutOff });
     else this.end(refusal);
   }

@@ -8,8 +8,7 @@
  * A change is sent to all nodes before the answer, which names those that have not stored it.
  */
 
-import { badRequest, overloaded, Problem } from "../../../api/problem.js";
-import { quoted } from "../../../api/query.js";
+import { badRequest, overloaded, Problem, quoted } from "../../../api/problem.js";
 import { CREATED_TOKEN, REVOKED_TOKEN, TOKENS } from "../../../api/reports/reports.js";
 import { YEAR_MS } from "../../../core/config/limits.js";
 import { durationText, parseDurationMs } from "../../../util/text.js";

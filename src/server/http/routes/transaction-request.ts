@@ -6,8 +6,7 @@
  */
 import { createHash } from "node:crypto";
 import { isBucketName } from "../../../api/address.js";
-import { Problem } from "../../../api/problem.js";
-import { quoted } from "../../../api/query.js";
+import { Problem, quoted } from "../../../api/problem.js";
 import {
   TRANSACTION_KEYS_MAX,
   type TransactionCheck,

@@ -8,8 +8,10 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { splitTarget, TRANSACTION_PATH } from "../../../api/address.js";
 import { badRequest, limitProblem, methodNotAllowed, Problem } from "../../../api/problem.js";
+import { siblingOf } from "../../../api/value-json.js";
 import type {
   FailedItem,
+  ReadTogetherOutcome,
   TransactionKey,
   TransactOutcome,
 } from "../../../core/agreement/transactions/transaction-api.js";
@@ -17,7 +19,7 @@ import type { Failure } from "../../../core/coordinator/coordinator.js";
 import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
 import { withFields } from "../../../util/with-fields.js";
-import type { Edge } from "../../edge/edge.js";
+import type { Items } from "../../edge/access.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries } from "../expiry.js";
@@ -27,16 +29,16 @@ import { JSON_TYPE, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { bodyEncodingRefusal, withBody } from "../server/body.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
-import { siblingOf } from "../sibling-answers.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
 import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
 
 const US_PER_MS = 1000;
 
 /** Answers a transaction, now or later. False if the request has another path. */
-export function handleTransaction(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+export function handleTransaction(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
   if (splitTarget(request.url as string).path !== TRANSACTION_PATH) return false;
   const problem = begin(edge, request, response);
   if (problem !== undefined) refuse(edge, request, response, problem);
@@ -44,7 +46,7 @@ export function handleTransaction(edge: Edge, request: HttpRequest, response: Ht
 }
 
 /** Begins the request, or returns why it is refused. */
-function begin(edge: Edge, request: HttpRequest, response: HttpResponse): Problem | undefined {
+function begin(edge: HttpEdge, request: HttpRequest, response: HttpResponse): Problem | undefined {
   const { headers, method, url } = request;
   if (method !== "POST") return methodNotAllowed(method, "POST");
   if (url !== TRANSACTION_PATH)
@@ -61,7 +63,7 @@ function begin(edge: Edge, request: HttpRequest, response: HttpResponse): Proble
     withBody(
       { edge, request, response },
       { what: "a transaction", bytesMax: edge.limits.batchBytesMax },
-      (body) => admitted(edge, request, parseTransaction(edge, body, idKey)),
+      (body) => enterItems(edge, request, parseTransaction(edge, body, idKey)),
       (parsed, bodyBytes) => run(edge, response, withFields(parsed, { beganMs, caller }), bodyBytes),
     )
   );
@@ -75,56 +77,49 @@ function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
 }
 
 /** Checks the token's roles, and counts all items as requests under way. Until now the transaction has counted as one. */
-function admitted(edge: Edge, request: HttpRequest, parsed: ParsedTransaction | Problem): ParsedTransaction | Problem {
+function enterItems(
+  edge: HttpEdge,
+  request: HttpRequest,
+  parsed: ParsedTransaction | Problem,
+): ParsedTransaction | Problem {
   if (parsed instanceof Problem) return parsed;
-  const refusal = lostHeadersRefusal(request, parsed.writes) ?? edge.access?.rolesRefusal(request, usesOf(parsed));
+  const refusal =
+    lostHeadersRefusal(request, parsed.writes) ?? edge.access?.itemsRefusal(request.headers, usesOf(parsed));
   return refusal ?? edge.enter(0, requestsOf(parsed) - 1) ?? parsed;
 }
 
-/** What each item does in which bucket. A check tells something about its key, so it is a read. */
-function usesOf({
-  reads,
-  checks,
-  writes,
-}: ParsedTransaction): { readonly role: "read" | "write"; readonly bucket: string }[] {
-  return [
-    ...[...reads, ...checks].map(({ bucket }) => ({ role: "read", bucket }) as const),
-    ...writes.map(({ bucket }) => ({ role: "write", bucket }) as const),
-  ];
+/** A check tells something about its key, so it counts as a read. */
+function usesOf({ reads, checks, writes }: ParsedTransaction): Items {
+  return { reads: [...reads, ...checks], writes };
 }
 
 function requestsOf({ reads, checks, writes }: ParsedTransaction): number {
   return Math.max(1, reads.length + checks.length + writes.length);
 }
 
-function run(edge: Edge, response: HttpResponse, transaction: ParsedTransaction, bodyBytes: number): void {
+function run(edge: HttpEdge, response: HttpResponse, transaction: ParsedTransaction, bodyBytes: number): void {
   const { reads, writes, deadlineMs } = transaction;
   const startedMs = performance.now();
   edge.slowHttp.describe(response, () => ({
     operation: "transaction",
     scope: { keys: [...writes, ...reads, ...transaction.checks] },
   }));
-  const end = (result: string): void => {
+  const end = (outcome: ReadTogetherOutcome | TransactOutcome): void => {
     edge.leave(bodyBytes, requestsOf(transaction));
-    const uses = usesOf(transaction);
-    for (const { role, bucket } of uses) edge.count(role, bucket, "QUORUM", result);
-    edge.timeBatch(
-      uses.map(({ bucket }) => bucket),
-      startedMs,
-    );
+    edge.recordTogether(usesOf(transaction), outcome, startedMs);
   };
   if (reads.length > 0) {
     return edge.reads.readTogether(
       { keys: reads, deadlineMs },
       guarded(edge, response, (outcome) => {
-        end(outcome.ok ? "ok" : outcome.failure.kind);
+        end(outcome);
         if (outcome.ok) sendValues(edge, response, transaction, outcome.views);
         else sendProblem(edge, response, problemOf(outcome.failure, []));
       }),
     );
   }
   const answer = guarded(edge, response, (outcome: TransactOutcome) => {
-    end(outcome.ok ? "ok" : outcome.failure.kind);
+    end(outcome);
     if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
     const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
     sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results }));
@@ -136,7 +131,7 @@ function run(edge: Edge, response: HttpResponse, transaction: ParsedTransaction,
 }
 
 function sendValues(
-  edge: Edge,
+  edge: HttpEdge,
   response: HttpResponse,
   { reads, values }: ParsedTransaction,
   views: readonly View[],
@@ -157,7 +152,7 @@ function sendValues(
 }
 
 function sendFailure(
-  edge: Edge,
+  edge: HttpEdge,
   response: HttpResponse,
   { id, isFirst, writes, beganMs }: ParsedTransaction,
   failure: Failure,

@@ -11,7 +11,6 @@ import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coord
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Op } from "../../../core/crdt/operation.js";
-import type { Edge } from "../../edge/edge.js";
 import { tableWriteRefusal } from "../../edge/table-buckets.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries, keepRefusal } from "../expiry.js";
@@ -43,6 +42,7 @@ import { conditionalWriteRefusal, conditionOf } from "../preconditions.js";
 import { rememberingParser } from "../repeated-query.js";
 import { bodyEncodingRefusal, hasBody, saysNothing, UNWANTED_BODY, withBody } from "../server/body.js";
 import type { HttpCall, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, sendTogether } from "../server/responses.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
 import { sendFailure } from "./read-key.js";
@@ -162,7 +162,7 @@ function write(
   };
   const answer = guarded(edge, response, (outcome: WriteOutcome) => {
     edge.leave(bodyBytes);
-    edge.record("write", address.bucket, level, outcome.ok ? "ok" : outcome.failure.kind, startedMs);
+    edge.record("write", address.bucket, level, outcome, startedMs);
     const clock = clockHeader(edge, attempt, !outcome.ok);
     if (!outcome.ok)
       return sendFailure(edge, response, outcome.failure, owner, [...clock, ...turnHeader(outcome.failure)]);
@@ -177,7 +177,7 @@ function write(
 }
 
 function answerStored(
-  edge: Edge,
+  edge: HttpEdge,
   response: HttpResponse,
   owner: ContextKey,
   outcome: AcknowledgedWrite,
@@ -191,7 +191,7 @@ function answerStored(
 
 /** Answers a POST with the new value. Its ETag is not that of a GET, which answers the value without the context. */
 function answerChanged(
-  edge: Edge,
+  edge: HttpEdge,
   response: HttpResponse,
   owner: ContextKey,
   kind: PostKind,
@@ -223,7 +223,7 @@ export function deleteOptions(headers: IncomingHttpHeaders): Pick<WriteRequest, 
 }
 
 function headerOptionsOf(
-  edge: Edge,
+  edge: HttpEdge,
   address: Address,
   query: KeyQuery,
   headers: IncomingHttpHeaders,

@@ -10,14 +10,14 @@ import express, { type Express } from "express";
 import helmet from "helmet";
 import { splitTarget } from "../../../api/address.js";
 import { badRequest, methodNotAllowed, NO_SUCH_PATH, Problem } from "../../../api/problem.js";
+import { afterNextPoll } from "../../edge/admission.js";
 import { watchCaller } from "../../edge/caller-watch.js";
-import type { Edge } from "../../edge/edge.js";
 import { permissionFor } from "../access-rules.js";
 import { openApi } from "../openapi/openapi.js";
 import { ROUTES } from "../routes/admin.js";
 import { ANSWERED, patternOf, queryOf, type Route, type RouteCall, type Services, subjectOf } from "../routes/route.js";
 import { hasBody, readBody, saysNothing, UNWANTED_BODY } from "./body.js";
-import { afterNextPoll } from "./http-admission.js";
+import type { HttpEdge } from "./http-edge.js";
 import { refuse, sendJson, sendText } from "./responses.js";
 
 /** The handler of all requests that are not about data. */
@@ -42,7 +42,7 @@ type Serve = (request: IncomingMessage, response: ServerResponse, next: (error?:
 function logAction({ edge, log }: Services, { method, url = "", headers, socket }: IncomingMessage): void {
   const isAction = method !== "GET" && method !== "HEAD" && permissionFor(method, url)?.role === "admin";
   if (!isAction) return;
-  const token = edge.access?.tokenOf({ headers })?.id;
+  const token = edge.access?.tokenOf(headers)?.id;
   log.info("administration", { request: `${method} ${url}`, token, address: socket.remoteAddress });
 }
 
@@ -106,7 +106,7 @@ function onUnserved({ edge }: Services, request: IncomingMessage, response: Serv
   else refuse(edge, request, response, problem);
 }
 
-function problemOfUnserved(edge: Edge, { method, url }: IncomingMessage, error: unknown): Problem {
+function problemOfUnserved(edge: HttpEdge, { method, url }: IncomingMessage, error: unknown): Problem {
   if (error === undefined || error === null) return NO_SUCH_PATH;
   if (error instanceof URIError) return badRequest("the path is not percent-encoded UTF-8");
   return edge.internalErrors.report("http", error, `${method} ${url}`);

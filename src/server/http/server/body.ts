@@ -5,9 +5,9 @@
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { asBuffer, NO_BYTES } from "../../../util/bytes.js";
-import type { Edge } from "../../edge/edge.js";
 import { FramedRequest } from "./framed-call.js";
 import type { HttpCall, HttpRequest, HttpResponse } from "./http-call.js";
+import type { HttpEdge } from "./http-edge.js";
 import { fail, refuse, sendProblem } from "./responses.js";
 
 const PIECES_PER_BLOCK = 1024;
@@ -71,7 +71,7 @@ export function withBody<Parsed>(
  * because the client has left or was refused for sending too much.
  */
 export function readBody(
-  edge: Edge,
+  edge: HttpEdge,
   request: HttpRequest,
   response: HttpResponse,
   { what, bytesMax }: BodyLimit,
@@ -110,7 +110,7 @@ export function readBody(
 
 /** Does what `readBody` does, for a request in a frame, whose body has arrived with it. */
 function takeBody(
-  edge: Edge,
+  edge: HttpEdge,
   request: FramedRequest,
   response: HttpResponse,
   { what, bytesMax }: BodyLimit,

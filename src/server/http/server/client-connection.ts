@@ -1,12 +1,13 @@
 /**
  * Client connections, where node:http leaves work to do: bytes that are no request, and pipelined requests.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { badRequest, methodNotAllowed, overloaded, Problem } from "../../../api/problem.js";
 import { asBuffer } from "../../../util/bytes.js";
-import type { Edge } from "../../edge/edge.js";
 import { KEY_METHODS } from "../routes/keys.js";
+import type { HttpEdge } from "./http-edge.js";
 import { refuse } from "./responses.js";
 
 type ParseError = Error & { readonly code?: string; readonly rawPacket?: Uint8Array };
@@ -14,7 +15,7 @@ type ParseError = Error & { readonly code?: string; readonly rawPacket?: Uint8Ar
 /**
  * The server's listener for `clientError`: sends a problem on the socket and closes it, because there is no request.
  */
-export function onParseError(edge: Edge, error: ParseError, socket: Socket): void {
+export function onParseError(edge: HttpEdge, error: ParseError, socket: Socket): void {
   // The bytes behind the refused ones cause more errors.
   if (socket.writableEnded) return;
   const due = dueAnswer(socket);
@@ -33,7 +34,7 @@ export function dueAnswer(socket: Socket): ServerResponse | undefined {
 }
 
 /** The server's listener for `connect`. This is not a proxy. */
-export function onConnectMethod(edge: Edge, socket: Socket): void {
+export function onConnectMethod(edge: HttpEdge, socket: Socket): void {
   refuseRaw(edge, socket, methodNotAllowed("CONNECT", KEY_METHODS));
 }
 
@@ -61,13 +62,13 @@ function isInRequestLine(packet: Uint8Array | undefined, headerBytesMax: number)
   return /^[A-Z]{1,32} (\/|https?:)/i.test(line) && !line.includes("\n");
 }
 
-function refuseRaw(edge: Edge, socket: Socket, problem: Problem): void {
+function refuseRaw(edge: HttpEdge, socket: Socket, problem: Problem): void {
   edge.meter.count("murmur_requests_refused_total", { code: problem.code });
   endRaw(edge, socket, problem);
 }
 
 /** Writes a problem on the socket itself, whatever else the client sends, and ends the connection. */
-export function endRaw(edge: Edge, socket: Socket, problem: Problem): void {
+export function endRaw(edge: HttpEdge, socket: Socket, problem: Problem): void {
   const body = problem.toJson();
   const lines = [
     `HTTP/1.1 ${problem.status} ${problem.code}`,
@@ -106,7 +107,7 @@ interface WaitingRequest {
  * it: otherwise a read would not see the write that it was sent after.
  *
  * When a connection closes, node:http emits "close" only for the answer that is due. The code that releases what a
- * request uses (admission.ts, routes/events.ts) waits for that event, so it is emitted here for the other answers.
+ * request uses (http-admission.ts, routes/events.ts) waits for that event, so it is emitted here for the other answers.
  */
 export class Pipelining {
   private readonly pipelines = new WeakMap<Socket, Pipeline>();
@@ -116,7 +117,7 @@ export class Pipelining {
    */
   private waiting = 0;
 
-  constructor(private readonly edge: Edge) {}
+  constructor(private readonly edge: HttpEdge) {}
 
   /**
    * Called first with each request. Calls `serve` now, later or never. Costs nothing for a request that is not

@@ -1,15 +1,16 @@
 /**
  * The connections of a node's clients: how many there may be, and how they end when the node stops.
  */
+
 import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
 import { overloaded, Problem } from "../../../api/problem.js";
 import type { Log } from "../../../core/ports.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
-import type { Edge } from "../../edge/edge.js";
 import type { Listener } from "../../system/listener.js";
 import { dueAnswer, endRaw } from "./client-connection.js";
 import type { FrameConnections } from "./frame-connection.js";
+import type { HttpEdge } from "./http-edge.js";
 
 /** Connections that are accepted above `connectionsMax`: for health checks, and to tell other clients the reason. */
 const SPARE_CONNECTIONS = 32;
@@ -42,7 +43,7 @@ export class Connections {
   constructor(
     private readonly server: Server,
     private readonly ports: readonly Pick<Listener, "close">[],
-    private readonly edge: Edge,
+    private readonly edge: HttpEdge,
     private readonly log: Log,
     /** The connections that no longer speak HTTP. */
     private readonly others: readonly Pick<FrameConnections, "has" | "leave" | "destroy">[],

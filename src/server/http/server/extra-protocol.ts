@@ -1,5 +1,5 @@
 /**
- * An extra protocol on the port for HTTP, such as Redis'. It shares the TLS, tokens, limits and admission control.
+ * An extra protocol on the port for HTTP, such as Redis'. It shares the TLS and the edge.
  *
  * node:http reports bytes that are no HTTP as an error. If these are a connection's first and the extra protocol
  * recognizes them, it gets the connection. So HTTP pays nothing for it.
@@ -7,7 +7,7 @@
 
 import type { Socket } from "node:net";
 import type { Edge } from "../../edge/edge.js";
-import type { ExtraConnection, ExtraProtocol, SharedServices } from "../../edge/extra-protocol.js";
+import type { ExtraConnection, ExtraProtocol } from "../../edge/extra-protocol.js";
 import type { Connections } from "./connections.js";
 
 export class ExtraConnections {
@@ -15,12 +15,11 @@ export class ExtraConnections {
   private readonly extraProtocol: ExtraProtocol | undefined;
 
   constructor(
-    createProtocol: ((services: SharedServices) => ExtraProtocol) | undefined,
+    createProtocol: ((edge: Edge) => ExtraProtocol) | undefined,
     private readonly edge: Edge,
-    { admission }: Pick<SharedServices, "admission">,
     private readonly connections: () => Pick<Connections, "refusal">,
   ) {
-    this.extraProtocol = createProtocol?.({ edge, admission });
+    this.extraProtocol = createProtocol?.(edge);
   }
 
   has(socket: Socket): boolean {

@@ -19,10 +19,10 @@ import {
   UNDER_WAY_MAX,
 } from "../../../util/request-frames.js";
 import { TransientMap } from "../../../util/transient-map.js";
-import type { Edge } from "../../edge/edge.js";
 import { dueAnswer } from "./client-connection.js";
 import { DRAINING } from "./connections.js";
 import { FramedAnswer, FramedRequest, sharedHeaders } from "./framed-call.js";
+import type { HttpEdge } from "./http-edge.js";
 import { sendProblem } from "./responses.js";
 
 /** Says that the node takes no more requests on this connection. */
@@ -38,7 +38,7 @@ export class FrameConnections {
   private isLeaving = false;
 
   constructor(
-    private readonly edge: Edge,
+    private readonly edge: HttpEdge,
     private readonly serve: Serve,
     /** Whether a connection ends with its first answer. */
     private readonly isSpare: (socket: Socket) => boolean,
@@ -91,7 +91,7 @@ class FrameConnection {
   constructor(
     readonly socket: Socket,
     private readonly shared: IncomingHttpHeaders,
-    private readonly edge: Edge,
+    private readonly edge: HttpEdge,
     private readonly serve: Serve,
   ) {
     socket.setNoDelay(true).setTimeout(edge.limits.keepAliveMs);

@@ -5,15 +5,15 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Address } from "../../../api/address.js";
-import type { Edge } from "../../edge/edge.js";
 import type { FramedAnswer, FramedRequest } from "./framed-call.js";
+import type { HttpEdge } from "./http-edge.js";
 
 export type HttpRequest = IncomingMessage | FramedRequest;
 export type HttpResponse = ServerResponse | FramedAnswer;
 
 /** One request about a key or its cells, with all that its route needs. */
 export interface HttpCall {
-  readonly edge: Edge;
+  readonly edge: HttpEdge;
   readonly request: HttpRequest;
   readonly response: HttpResponse;
   readonly address: Address;

@@ -10,17 +10,17 @@ import type { IncomingMessage } from "node:http";
 import { hasKeysInBody } from "../../../api/address.js";
 import type { Problem } from "../../../api/problem.js";
 import { BODY_BYTES_MAX, type ErrorAnswer, errorAnswer, isDynamoRequest, wireErrorOf } from "../../dynamodb/wire.js";
-import type { Edge } from "../../edge/edge.js";
 import { outputOf } from "./answer-batch.js";
 import { FramedAnswer, FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
+import type { HttpEdge } from "./http-edge.js";
 
 const PROBLEM_TYPE = "application/problem+json";
 const FIRST_STEP = 1;
 
 /** Sends an answer. `headers` are names and values in turn, with Content-Length if there is a body. */
 export function send(
-  edge: Edge,
+  edge: HttpEdge,
   response: HttpResponse,
   status: number,
   headers: string[],
@@ -33,7 +33,7 @@ export function send(
 
 /** Sends an answer together with others (`AnswerBatch`). The whole request must have been read. */
 export function sendTogether(
-  edge: Edge,
+  edge: HttpEdge,
   response: HttpResponse,
   status: number,
   headers: string[],
@@ -45,7 +45,7 @@ export function sendTogether(
 }
 
 /** Writes the head of an answer. Returns false if the client has left. */
-function begin(edge: Edge, response: HttpResponse, status: number, headers: string[]): boolean {
+function begin(edge: HttpEdge, response: HttpResponse, status: number, headers: string[]): boolean {
   if (response.destroyed) return false;
   if (edge.draining) response.shouldKeepAlive = false;
   // Clients notice new members by the step. A cluster that has never changed has nothing to tell.
@@ -55,7 +55,7 @@ function begin(edge: Edge, response: HttpResponse, status: number, headers: stri
 }
 
 export function sendText(
-  edge: Edge,
+  edge: HttpEdge,
   response: HttpResponse,
   status: number,
   type: string,
@@ -67,18 +67,18 @@ export function sendText(
   send(edge, response, status, [...textHeaders(type, body), ...headers], body);
 }
 
-export function sendJson(edge: Edge, response: HttpResponse, status: number, value: unknown): void {
+export function sendJson(edge: HttpEdge, response: HttpResponse, status: number, value: unknown): void {
   sendText(edge, response, status, "application/json", `${JSON.stringify(value, undefined, 2)}\n`);
 }
 
 /** Sends a problem. The whole request must have been read. */
-export function sendProblem(edge: Edge, response: HttpResponse, problem: Problem): void {
+export function sendProblem(edge: HttpEdge, response: HttpResponse, problem: Problem): void {
   const { status, headers, body } = answerOf(problem);
   send(edge, response, status, headers, body);
 }
 
 /** Fails a request whose handler has thrown an exception. */
-export function fail(edge: Edge, response: HttpResponse, thrown: unknown): void {
+export function fail(edge: HttpEdge, response: HttpResponse, thrown: unknown): void {
   const problem = edge.internalErrors.report("http", thrown);
   if (response instanceof FramedAnswer || !response.headersSent) {
     // A part of the request may be unread.
@@ -92,7 +92,7 @@ export function fail(edge: Edge, response: HttpResponse, thrown: unknown): void 
  * callback should first give back what the request has taken from the edge.
  */
 export function guarded<Outcome>(
-  edge: Edge,
+  edge: HttpEdge,
   response: HttpResponse,
   callback: (outcome: Outcome) => void,
 ): (outcome: Outcome) => void {
@@ -112,14 +112,13 @@ function answerOf(problem: Problem): ErrorAnswer {
 
 /** Refuses a request. `readBytes` of its body were read so far. */
 export function refuse(
-  edge: Edge,
+  edge: HttpEdge,
   request: HttpRequest,
   response: HttpResponse,
   problem: Problem,
   readBytes = 0,
 ): void {
-  edge.meter.count("murmur_requests_refused_total", { code: problem.code });
-  edge.failures.add(problem.code);
+  edge.countRefusal(problem);
   const { batchBytesMax, valueBytesMax } = edge.limits;
   const isDynamo = isDynamoRequest(request);
   const answer = isDynamo ? errorAnswer(wireErrorOf(problem)) : answerOf(problem);
@@ -132,7 +131,7 @@ export function refuse(
 
 /** Sends the whole answer at once, and ends the connection when the rest of the body is discarded. */
 function sendThenClose(
-  edge: Edge,
+  edge: HttpEdge,
   request: IncomingMessage,
   response: HttpResponse,
   { status, headers, body }: ErrorAnswer,
@@ -152,7 +151,7 @@ function endsWithin(request: IncomingMessage, bytesMax: number): boolean {
 }
 
 /** Reads and discards at most `bytesMax` of the body, then calls `done` once. */
-function discard(edge: Edge, request: IncomingMessage, bytesMax: number, done: () => void): void {
+function discard(edge: HttpEdge, request: IncomingMessage, bytesMax: number, done: () => void): void {
   let leftBytes = bytesMax;
   const finish = (): void => {
     clearTimeout(timer);

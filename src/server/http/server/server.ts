@@ -1,8 +1,8 @@
 /**
  * The HTTP server of a node.
  *
- * A request passes pipelining (client-connection.ts), access control (access.ts), admission control (admission.ts) and
- * the browser guard (browser-guard.ts). Then one of `HANDLERS` answers it, or Express if it is not about data (admin-app.ts).
+ * A request passes pipelining (client-connection.ts), the edge's control of access and admission, and the browser
+ * guard (browser-guard.ts). Then one of `HANDLERS` answers it, or Express if it is not about data (admin-app.ts).
  *
  * Every wait and every amount has a limit: connections, header bytes, the time a request may take to arrive, and the
  * time that a stopping node waits.
@@ -11,23 +11,21 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { badRequest, Problem } from "../../../api/problem.js";
-import type { ClusterConfig, NodeConfig } from "../../../core/config/cluster.js";
+import type { NodeConfig } from "../../../core/config/cluster.js";
 import type { Limits } from "../../../core/config/limits.js";
-import type { NodeApi, PeerQuestion } from "../../../core/node/node-api.js";
+import type { PeerQuestion } from "../../../core/node/node-api.js";
 import type { Log } from "../../../core/ports.js";
 import { listenError } from "../../../util/network.js";
 import { credentialsRefusal, DynamoEndpoint } from "../../dynamodb/endpoint.js";
 import { isDynamoRequest } from "../../dynamodb/wire.js";
-import type { Access } from "../../edge/access.js";
-import type { Mergers } from "../../edge/budgeted-reads.js";
-import { Edge } from "../../edge/edge.js";
-import type { ExtraProtocol, SharedServices } from "../../edge/extra-protocol.js";
-import type { ReportSource } from "../../edge/report-source.js";
+import type { Edge, EdgeParts } from "../../edge/edge.js";
+import type { ExtraProtocol } from "../../edge/extra-protocol.js";
 import type { ReadableMeter } from "../../edge/request-sampler.js";
 import { toThousandths } from "../../edge/request-sampler.js";
 import { Survey } from "../../survey/survey.js";
 import type { Certificate } from "../../system/certificate.js";
 import { Listener } from "../../system/listener.js";
+import { accessRefusal } from "../access-rules.js";
 import { handleBatch } from "../routes/batch.js";
 import { handleChanges } from "../routes/changes.js";
 import { dashboardFile, sendDashboardFile } from "../routes/dashboard.js";
@@ -46,33 +44,21 @@ import { Connections } from "./connections.js";
 import { ExtraConnections } from "./extra-protocol.js";
 import { FrameConnections, ignoreUpgrade } from "./frame-connection.js";
 import { type FramedAnswer, FramedRequest } from "./framed-call.js";
-import { AdmissionControl } from "./http-admission.js";
+import { admit } from "./http-admission.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
+import { HttpEdge } from "./http-edge.js";
 import { LostHeaders } from "./lost-headers.js";
 import { fail, refuse } from "./responses.js";
 import { callerIdsOf } from "./slow-http.js";
 import { useTls } from "./tls-connections.js";
 
-export interface HttpServerOptions {
-  readonly node: NodeApi;
-  readonly reports: ReportSource;
-  readonly config: ClusterConfig;
+export interface HttpServerOptions extends EdgeParts {
   readonly nodeConfig: NodeConfig;
   readonly meter: ReadableMeter;
-  readonly log: Log;
-  readonly limits: Limits;
-  /** The wall clock for expiry, in milliseconds since 1970. Default: `Date.now`. */
-  readonly wallMs?: () => number;
-  /** The step of the cluster's topology, which answers tell to clients. Without this option they tell none. */
-  readonly step?: () => number;
-  /** Access control. Without it, requests need no token. */
-  readonly access?: Access | undefined;
-  /** The merge functions of users. */
-  readonly mergers?: Mergers;
   /** The certificate for HTTPS. Without it, the port speaks plain HTTP. */
   readonly certificate?: Certificate | undefined;
   /** Another protocol on the same port. */
-  readonly extraProtocol?: (services: SharedServices) => ExtraProtocol;
+  readonly extraProtocol?: (edge: Edge) => ExtraProtocol;
 }
 
 export interface HttpServer {
@@ -100,8 +86,8 @@ const CHECK_INTERVAL_MS = 2_000;
 
 export function createHttpServer(options: HttpServerOptions): HttpServer {
   const { config, limits, meter, log, nodeConfig: node } = options;
-  const edge = edgeOf(options);
-  const admissionControl = new AdmissionControl(limits, meter, edge.readBudget, edge.slowHttp, edge.standstills);
+  const edge = new HttpEdge(options);
+  edge.admission.start();
   const guard = new BrowserGuard(node, config.security, config.cluster);
   const lostHeaders = new LostHeaders(log);
   const pipelining = new Pipelining(edge);
@@ -109,14 +95,14 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   const events = new Events(edge, meter, survey);
   const subscriptions = new Subscriptions(edge);
   const dynamo = new DynamoEndpoint(edge, survey);
-  const metrics = () => scrape(edge, meter, admissionControl.pending, connections.open);
+  const metrics = () => scrape(edge, meter, connections.open);
   const serveRest = createAdmin({ edge, events, subscriptions, survey, log, metrics });
   const serveFramed = (request: FramedRequest, response: FramedAnswer) => {
     if (log.debug !== undefined) logAnswer(log, request, response);
-    admit(request, response);
+    onHead(request, response);
   };
   const frames = new FrameConnections(edge, serveFramed, (socket) => connections.isSpare(socket));
-  const extraConnections = new ExtraConnections(options.extraProtocol, edge, admissionControl, () => connections);
+  const extraConnections = new ExtraConnections(options.extraProtocol, edge, () => connections);
 
   const server = createServer(serverOptions(limits), onRequest);
   listenToClients(server, edge, onRequest, frames, extraConnections);
@@ -133,16 +119,16 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
     toOriginForm(request);
     if (isAfterEnd(request)) return;
     if (log.debug !== undefined) logAnswer(log, request, response);
-    pipelining.add(request, response, admit);
+    pipelining.add(request, response, onHead);
   }
 
-  function admit(request: HttpRequest, response: HttpResponse): void {
+  function onHead(request: HttpRequest, response: HttpResponse): void {
     // This comes first, because the token is among the lost headers, and its lack would hide the cause.
     const lost = lostHeaders.refusal(request);
     if (lost !== undefined) return refuse(edge, request, response, lost);
     if (!isAllowed(edge, request, response)) return;
     const onRefused = (problem: Problem) => refuse(edge, request, response, problem);
-    admissionControl.admit(request, response, () => serve(request, response), onRefused);
+    admit(edge, request, response, () => serve(request, response), onRefused);
   }
 
   function serve(request: HttpRequest, response: HttpResponse): void {
@@ -151,7 +137,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
     if (file !== undefined) return sendDashboardFile(edge, request, response, file);
     const refusal =
       connections.refusal(request) ??
-      guard.refusal(request, edge.access?.tokenOf(request) !== undefined) ??
+      guard.refusal(request, edge.access?.tokenOf(request.headers) !== undefined) ??
       targetRefusal(request.url as string, limits.targetBytesMax) ??
       adminPort?.refusal(request);
     if (refusal !== undefined) return refuse(edge, request, response, refusal);
@@ -177,11 +163,10 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
     },
     answerSurvey: (question) => survey.answerPeer(question),
     drain(onDrained) {
-      edge.draining = true;
+      edge.drain();
       survey.history.stop();
-      for (const part of [admissionControl, dynamo, events, subscriptions]) part.close();
+      for (const part of [dynamo, events, subscriptions]) part.close();
       for (const endWait of edge.waitingReaders.values()) endWait();
-      edge.failures.close();
       connections.drain((which) => tls?.close(which), extraConnections.closeBefore(onDrained));
     },
   };
@@ -189,7 +174,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
 
 /** Gives a request to the handler of its kind of data, or else to `serveRest`, which has all other routes. */
 function dispatch(
-  edge: Edge,
+  edge: HttpEdge,
   request: HttpRequest,
   response: HttpResponse,
   serveRest: (request: IncomingMessage, response: ServerResponse) => void,
@@ -203,19 +188,9 @@ function dispatch(
   else serveRest(request as IncomingMessage, response as ServerResponse);
 }
 
-function edgeOf(options: HttpServerOptions): Edge {
-  const { node, reports, config, limits, meter, log } = options;
-  const edge = new Edge(node, reports, config, limits, meter, log, options.wallMs ?? Date.now, options.mergers);
-  edge.access = options.access;
-  if (edge.access !== undefined) edge.access.tableOf = (bucket) => edge.bucket(bucket).dynamodb?.table;
-  edge.step = options.step;
-  return edge;
-}
-
 /** Sets the gauges that are read at each scrape. The request that reads the metrics is one of those under way. */
-function scrape(edge: Edge, meter: ReadableMeter, admitted: number, connections: number): Promise<string> {
+function scrape(edge: HttpEdge, meter: ReadableMeter, connections: number): Promise<string> {
   edge.gauge();
-  meter.gauge("murmur_requests_admitted", admitted);
   meter.gauge("murmur_connections", connections);
   return meter.text();
 }
@@ -223,7 +198,7 @@ function scrape(edge: Edge, meter: ReadableMeter, admitted: number, connections:
 /** Handles all that a client may send beside ordinary requests. Called before others listen for connections. */
 function listenToClients(
   server: Server,
-  edge: Edge,
+  edge: HttpEdge,
   onRequest: (request: IncomingMessage, response: ServerResponse) => void,
   frames: FrameConnections,
   extraConnections: ExtraConnections,
@@ -267,11 +242,11 @@ function isAfterEnd({ socket }: IncomingMessage): boolean {
 }
 
 /** Whether access control lets a request in. Otherwise it is refused, now or later. */
-function isAllowed(edge: Edge, request: HttpRequest, response: HttpResponse): boolean {
+function isAllowed(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
   const { access } = edge;
   if (access === undefined || dashboardFile(request) !== undefined) return true;
-  const problem = isDynamoRequest(request) ? credentialsRefusal(access, request) : access.refusal(request);
-  if (problem !== undefined) access.delay(request, problem, () => refuse(edge, request, response, problem));
+  const problem = isDynamoRequest(request) ? credentialsRefusal(access, request) : accessRefusal(access, request);
+  if (problem !== undefined) access.delay(request.headers, problem, () => refuse(edge, request, response, problem));
   return problem === undefined;
 }
 

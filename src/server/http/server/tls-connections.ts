@@ -4,20 +4,21 @@
  * The HTTP server goes on to listen, but gets a connection only after its TLS handshake. So limits, idle times and
  * draining work as without TLS. Client certificates are not asked for: clients have tokens.
  */
+
 import type { Server } from "node:http";
 import type { Socket } from "node:net";
 import { badRequest } from "../../../api/problem.js";
 import type { Log } from "../../../core/ports.js";
 import { OnceAMinute } from "../../../util/once-a-minute.js";
-import type { Edge } from "../../edge/edge.js";
 import type { Certificate } from "../../system/certificate.js";
 import { handshakeReason, TlsPort } from "../../system/tls.js";
 import { endRaw } from "./client-connection.js";
 import type { ExtraConnections } from "./extra-protocol.js";
+import type { HttpEdge } from "./http-edge.js";
 
 interface TlsConnectionsOptions {
   readonly certificate: Certificate;
-  readonly edge: Edge;
+  readonly edge: HttpEdge;
   readonly log: Log;
   readonly extraConnections: Pick<ExtraConnections, "refusesPlain">;
 }

@@ -54,15 +54,15 @@ export class SimTable {
     for (const index of schema.indexes ?? []) this.addIndex(index);
     this.edges = cluster.ids.map((id) => {
       const config = { ...cluster.config, buckets: new Map(cluster.config.buckets) };
-      return new Edge(
-        cluster.member(id),
-        {} as ReportSource,
+      return new Edge({
+        node: cluster.member(id),
+        reports: {} as ReportSource,
         config,
-        { ...config.limits, ...PATIENT },
-        cluster.meter(id),
-        SILENT,
-        () => cluster.clock.wallMs(),
-      );
+        limits: { ...config.limits, ...PATIENT },
+        meter: cluster.meter(id),
+        log: SILENT,
+        wallMs: () => cluster.clock.wallMs(),
+      });
     });
     this.operations = this.edges.map(itemOperations);
   }

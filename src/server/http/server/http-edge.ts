@@ -1,0 +1,17 @@
+/**
+ * The edge, with what only the requests over HTTP and in frames share.
+ */
+
+import { Edge } from "../../edge/edge.js";
+import { AnswerBatch } from "./answer-batch.js";
+import type { HttpResponse } from "./http-call.js";
+import { SlowHttp } from "./slow-http.js";
+
+export class HttpEdge extends Edge {
+  /** Responses whose request's body is still arriving. The node knows nothing of them yet. */
+  readonly readingBody = new WeakSet<HttpResponse>();
+  /** The requests that wait for changes of a feed, each with the function that ends its waiting. */
+  readonly waitingReaders = new Map<HttpResponse, () => void>();
+  readonly answerBatch: AnswerBatch = new AnswerBatch(this.backPressure);
+  readonly slowHttp: SlowHttp = new SlowHttp(this);
+}
