@@ -202,7 +202,8 @@ export class Edge {
 
   /** Records the result and the duration of a page of a listing, or of a query of an index. */
   recordPage(operation: "list" | "find", bucket: string, outcome: Outcome, startedMs: number): void {
-    this.meter.count("murmur_pages_total", { operation, result: resultOf("read", outcome) });
+    const result = resultOf("read", outcome);
+    this.meter.count("murmur_pages_total", { operation, result });
     this.time("list", bucket, startedMs);
   }
 
