@@ -4,10 +4,11 @@
  *
  * Two buckets of one cluster take turns, and each figure is divided by the writes without a feed of the same round.
  */
+
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { ChangePageAnswer } from "../../src/api/answers.js";
 import { type Bucket, MurmurClient } from "../../src/client/client.js";
-import type { ChangePageJson } from "../../src/server/http/feed/change-json.js";
 import { closingAfter } from "../shared/closing.js";
 import { benchCluster, pidsOf } from "../shared/cluster.js";
 import { inFlight } from "../shared/in-flight.js";
@@ -150,7 +151,7 @@ async function changesOverHttp(url: string, cursor: string): Promise<number> {
   for (let page = { next: cursor, hasMore: true }; page.hasMore; ) {
     const answer = await fetch(`${url}/v1/buckets/fed/changes?after=${page.next}&limit=1000&timeout=30s`);
     if (!answer.ok) throw new Error(await answer.text());
-    const read = (await answer.json()) as ChangePageJson;
+    const read = (await answer.json()) as ChangePageAnswer;
     changes += read.changes.length;
     page = read;
   }

@@ -96,7 +96,7 @@ export function splitTarget(target: string): { readonly path: string; readonly q
 }
 
 /** Whether the target of a request line is that of a batch. */
-export function isBatch(target: string): boolean {
+function isBatch(target: string): boolean {
   return target === BATCH_PATH || target.startsWith(`${BATCH_PATH}?`);
 }
 
@@ -182,6 +182,23 @@ export function changesBucket(target: string): string | undefined {
   return /^\/v1\/buckets\/([^/?]*)\/changes(?:\?|$)/.exec(target)?.[1];
 }
 
+/** The bucket of that path, or its mistake; undefined if the path has another form. */
+export function changesAddress(path: string): string | Problem | undefined {
+  const bucket = changesBucket(path);
+  return bucket === undefined || isBucketName(bucket) ? bucket : badRequest(BUCKET_NAME_EXPECTED);
+}
+
+export interface IndexAddress {
+  readonly bucket: string;
+  readonly name: string;
+}
+
+/** The unchecked names in `/v1/buckets/{bucket}/indexes/{index}`; undefined if the path has another form. */
+export function indexAddress(path: string): IndexAddress | undefined {
+  const [, bucket, name] = /^\/v1\/buckets\/([^/]*)\/indexes\/([^/]*)$/.exec(path) ?? [];
+  return bucket === undefined || name === undefined ? undefined : { bucket, name };
+}
+
 export function isBucketName(name: string): boolean {
   return name.length <= BUCKET_CHARACTERS_MAX && /^[\w.-]+$/.test(name);
 }
@@ -194,11 +211,11 @@ export function isInsideBucket(target: string): boolean {
 }
 
 /** A key as JSON: as text if it is UTF-8, and with its sort key if it is a cell. */
-export function addressJson({ key, sort }: { readonly key: Uint8Array; readonly sort: Uint8Array }) {
+export function addressJson({ key, sort }: { readonly key: Uint8Array; readonly sort?: Uint8Array | undefined }) {
   const text = textOf(key);
   return {
     key: text,
     key64: text === undefined ? asBuffer(key).toString("base64url") : undefined,
-    sort: sort.length === 0 ? undefined : asBuffer(sort).toString(),
+    sort: sort?.length ? asBuffer(sort).toString() : undefined,
   };
 }

@@ -4,7 +4,9 @@
  * A problem is a value. The function that finds a mistake returns one, and its protocol sends it. Codes are a
  * closed set, so that a client can switch over them; details are sentences for people.
  */
+
 import type { Level, Limits } from "../core/config/limits.js";
+import type { ProblemAnswer } from "./answers.js";
 
 /** Status and title of every code. The comments are the meanings in docs/reference/http.md. */
 export const PROBLEMS = {
@@ -121,10 +123,10 @@ export class Problem {
   }
 
   /** The body: the members of RFC 9457 first, then ours. */
-  toJson(): string {
+  get answer(): ProblemAnswer {
     const { status, title } = PROBLEMS[this.code];
     const { level, required, received, alive, mayHaveApplied = false } = this.counts ?? {};
-    return JSON.stringify({
+    return {
       type: `urn:murmur:problem:${this.code}`,
       title,
       status,
@@ -136,7 +138,11 @@ export class Problem {
       alive,
       mayHaveApplied,
       limits: this.limits,
-    });
+    };
+  }
+
+  toJson(): string {
+    return JSON.stringify(this.answer);
   }
 }
 
@@ -176,3 +182,5 @@ const ECHO_CHARACTERS_MAX = 40;
 export function quoted(text: string): string {
   return JSON.stringify(text.length <= ECHO_CHARACTERS_MAX ? text : `${text.slice(0, ECHO_CHARACTERS_MAX)}…`);
 }
+
+export const PROBLEM_TYPE = "application/problem+json";

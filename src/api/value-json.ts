@@ -2,22 +2,49 @@
  * A stored value as the fields that answers have for it.
  */
 
+import type { BucketConfig } from "../core/config/cluster.js";
 import { dueAtMs } from "../core/crdt/agreed-expiry.js";
-import type { Content } from "../core/crdt/lattice.js";
+import type { Context, ContextKey } from "../core/crdt/causal-context.js";
+import { encodeContextToken, highestTimeUs } from "../core/crdt/causal-context.js";
+import type { Content, View } from "../core/crdt/lattice.js";
 import { asBuffer } from "../util/bytes.js";
+import type { StoredAnswer, ValueAnswer, WrappedType } from "./answers.js";
 
-/** A value in JSON, with its bytes in base64. */
-export function siblingOf(content: Content): {
-  readonly contentType: string;
-  readonly value: string;
-  readonly expiresAt: string | undefined;
-} {
+/** What a key or a cell holds. Each field is named, because V8 adds fields to a copy slowly. */
+export function storedJson(
+  owner: ContextKey,
+  { contents, context }: View,
+  isAgreed: boolean | undefined,
+): StoredAnswer {
+  const only = contents.length === 1 ? valueJson(contents[0] as Content) : undefined;
+  return {
+    contentType: only?.contentType,
+    value: only?.value,
+    expiresAt: only?.expiresAt,
+    siblings: contents.length > 1 ? contents.map(valueJson) : undefined,
+    context: contextText(owner, context),
+    fence: isAgreed && only !== undefined ? highestTimeUs(context) : undefined,
+  };
+}
+
+/** One value, with its bytes in base64. */
+export function valueJson(content: Content): ValueAnswer {
   const { contentType, value } = content;
   return {
     contentType: contentTypeToSend(contentType),
     value: asBuffer(value).toString("base64"),
     expiresAt: expiryText([content]),
   };
+}
+
+/** A context as clients get it, in `Murmur-Context` and in the results of batches and ranges. It is tied to its key. */
+export function contextText(owner: ContextKey, context: Context): string {
+  return asBuffer(encodeContextToken(owner, context)).toString("base64url");
+}
+
+/** The type of a bucket's values, if they are answered as `{"value": …}`. A register may hold the same JSON. */
+export function wrappedType({ type, cells = type }: BucketConfig): WrappedType {
+  return cells === "counter" || cells === "set" || cells === "map" ? cells : undefined;
 }
 
 /** When the last of these values expires. Undefined if one of them never does, or if there is none. */

@@ -15,7 +15,7 @@ import type {
   TopReport,
 } from "../api/reports/reports.js";
 import type { FileSettings } from "../api/reports/settings-reports.js";
-import { siblingOf } from "../api/value-json.js";
+import { valueJson } from "../api/value-json.js";
 import { nodesOf } from "../core/cluster-log/next-command.js";
 import { overrideTexts } from "../core/config/bucket-overrides.js";
 import {
@@ -298,11 +298,7 @@ function conflictsReport(localNode: Node, self: NodeId, bucket: string | undefin
 }
 
 function replicaReport({ contents, written, ...copy }: ReplicaCopy): ReplicasReport["replicas"][number] {
-  const values = contents.map((content) => ({
-    ...siblingOf(content),
-    expiresAt: content.expiresAtMs === undefined ? undefined : new Date(content.expiresAtMs).toISOString(),
-  }));
-  return { ...copy, values, written: written && stampReport(written) };
+  return { ...copy, values: contents.map(valueJson), written: written && stampReport(written) };
 }
 
 function stampReport({ stamp, node }: LostUpdate["lost"]): StampReport {

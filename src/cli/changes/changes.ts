@@ -3,9 +3,10 @@
  *
  * The cursor is saved after its page has been written to stdout. So a run that is killed repeats changes, and misses none.
  */
+
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ChangeJson, ChangePageJson } from "../../server/http/feed/change-json.js";
+import type { ChangeAnswer, ChangePageAnswer } from "../../api/answers.js";
 import { PageGrowth } from "../../util/page-growth.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import { type Cluster, type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
@@ -70,7 +71,7 @@ class PageReader {
   }
 
   /** Reads the page after a cursor, and repeats the request during an outage. Returns undefined after Ctrl-C. */
-  async read(after: string): Promise<ChangePageJson | undefined> {
+  async read(after: string): Promise<ChangePageAnswer | undefined> {
     for (let attempt = 1; !this.isStopped; attempt++) {
       try {
         const page = await this.ask(after);
@@ -87,12 +88,12 @@ class PageReader {
     return undefined;
   }
 
-  private async ask(after: string): Promise<ChangePageJson> {
+  private async ask(after: string): Promise<ChangePageAnswer> {
     const { prefix, key, follow, reset } = this.options;
     const query = { after, prefix, key, limit: String(this.growth.limit), wait: follow ? `${WAIT_MS}ms` : undefined };
     const answer = await this.cluster.ask({ method: "GET", path: `/v1/buckets/${this.bucket}/changes`, query });
     this.hasReachedCluster = true;
-    if (answer.status === 200) return jsonOf(answer) as ChangePageJson;
+    if (answer.status === 200) return jsonOf(answer) as ChangePageAnswer;
     if (answer.status === 404) {
       throw new CommandFailure(EXIT.failure, `${answer.url} has no feeds: it needs release 0.3.0 or later`);
     }
@@ -103,10 +104,10 @@ class PageReader {
   }
 }
 
-function lineOf({ kind, key, key64, sort, from, to, siblings, ...single }: ChangeJson): string {
+function lineOf({ kind, key, key64, sort, from, to, siblings, ...single }: ChangeAnswer): string {
   const head = jsonLine({ kind, key, key64, sort, from, to });
   if (kind !== "put") return head;
-  const membersOf = ({ value = "", contentType = "", expiresAt }: Partial<ChangeJson>) =>
+  const membersOf = ({ value = "", contentType = "", expiresAt }: Partial<ChangeAnswer>) =>
     valueMembers({ value: Buffer.from(value, "base64"), contentType, expiresAt });
   const values = siblings && `"siblings":[${siblings.map((each) => `{${membersOf(each)}}`).join(",")}]`;
   return `${head.slice(0, -1)},${values ?? membersOf(single)}}`;

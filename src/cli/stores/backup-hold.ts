@@ -2,12 +2,13 @@
  * The hold on transactions (core/agreement/transactions/backup-hold.ts) as the commands see it: `murmur backup` takes it and records
  * whether it was unbroken, and `murmur restore` compares these records.
  */
+
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { HoldReport } from "../../api/reports/backup-reports.js";
 import { DRAIN_MS_MAX } from "../../core/agreement/transactions/backup-hold.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { requiredAbilitiesIn } from "../../core/replica/required-abilities.js";
-import type { HoldReport } from "../../server/http/routes/backup-hold.js";
 import type { Backup, HoldRecord } from "../../server/storage/backup-folder.js";
 import type { Part } from "../../server/storage/backup-parts.js";
 import { withBackup } from "../../server/storage/backup-rows.js";

@@ -15,7 +15,7 @@ import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { base64urlDecoded } from "../../api/address.js";
 import { badRequest, Problem } from "../../api/problem.js";
-import { isPrintable, UNKNOWN_TYPE } from "../../api/value-json.js";
+import { contextText, isPrintable, UNKNOWN_TYPE } from "../../api/value-json.js";
 import type { ReplicaCall, WriteRequest } from "../../core/coordinator/coordinator.js";
 import type { Attempt } from "../../core/coordinator/repeated-write.js";
 import {
@@ -23,13 +23,11 @@ import {
   type ContextKey,
   decodeContextToken,
   EMPTY_CONTEXT,
-  encodeContextToken,
   highestTimeUs,
   isContextOf,
   isEmptyContext,
   isUncheckedContext,
 } from "../../core/crdt/causal-context.js";
-import { asBuffer } from "../../util/bytes.js";
 import { etagOfVersion } from "../../util/etag.js";
 import { essenceOf } from "../../util/json-value.js";
 import type { Edge } from "../edge/edge.js";
@@ -57,11 +55,6 @@ export function stampRefusal(
   return badRequest(
     `${name} is not above the context that came with it: the value that the client has read would win over this write`,
   );
-}
-
-/** A context as clients get it, in `Murmur-Context` and in the results of batches and ranges. It is tied to its key. */
-export function contextText(owner: ContextKey, context: Context): string {
-  return asBuffer(encodeContextToken(owner, context)).toString("base64url");
 }
 
 export const NO_CONTEXT: ClientContext = { context: EMPTY_CONTEXT };

@@ -50,7 +50,7 @@ export function answerText(answer: unknown, form: ValueForm): string {
   if (Array.isArray(answer)) return `[${answer.map((item) => answerText(item, form)).join(",")}]`;
   const members: string[] = [];
   for (const [name, member] of Object.entries(answer)) {
-    const json = name === "value" ? storedJson(answer as Fields) : undefined;
+    const json = name === "value" ? embeddedJson(answer as Fields) : undefined;
     if (json !== undefined) members.push(`"json":${json}`);
     else if (member !== undefined) members.push(`${JSON.stringify(name)}:${answerText(member, form)}`);
   }
@@ -58,7 +58,7 @@ export function answerText(answer: unknown, form: ValueForm): string {
 }
 
 /** The text of a value that can stand in an answer. It is parsed first, because a PUT stores any bytes under any type. */
-function storedJson({ contentType, value }: Fields): string | undefined {
+function embeddedJson({ contentType, value }: Fields): string | undefined {
   if (typeof contentType !== "string" || typeof value !== "string" || !isJsonType(contentType)) return undefined;
   const text = textOf(Buffer.from(value, "base64"));
   const parsed = text === undefined ? undefined : tryParseJson(text);

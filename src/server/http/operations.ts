@@ -11,6 +11,7 @@
  * would be found only in production. A number is refused if common programs would read another one. All others keep the
  * digits that were sent, such as those of 1.10.
  */
+
 import type { IncomingHttpHeaders } from "node:http";
 import { badRequest, Problem, quoted } from "../../api/problem.js";
 import { type BucketConfig, latticeNameOf } from "../../core/config/cluster.js";
@@ -20,10 +21,9 @@ import type { Add, EditMap, EditSet, Op } from "../../core/crdt/operation.js";
 import { latticeNamed } from "../../core/crdt/registry.js";
 import { assert } from "../../util/assert.js";
 import { textOf, utf8 } from "../../util/bytes.js";
+import { JSON_TYPE } from "../../util/json-value.js";
 import { parseSentJson, sentInteger, sentText } from "../../util/sent-json.js";
 import { nearestName } from "../../util/text.js";
-
-export const JSON_TYPE = "application/json";
 
 export type Fields = Readonly<Record<string, unknown>>;
 

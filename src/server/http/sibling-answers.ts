@@ -10,14 +10,15 @@
  */
 
 import type { Address } from "../../api/address.js";
-import { contentTypeToSend, lastExpiryMs, siblingOf } from "../../api/value-json.js";
+import type { SiblingsAnswer } from "../../api/answers.js";
+import { contentTypeToSend, lastExpiryMs, valueJson } from "../../api/value-json.js";
 import type { ReadOutcome } from "../../core/coordinator/coordinator.js";
 import type { Content } from "../../core/crdt/lattice.js";
 import { asBuffer, textOf } from "../../util/bytes.js";
+import { JSON_TYPE } from "../../util/json-value.js";
 import type { Mergers } from "../edge/budgeted-reads.js";
 import type { Edge } from "../edge/edge.js";
 import { prefers } from "./headers.js";
-import { JSON_TYPE } from "./operations.js";
 
 export interface SiblingsBody {
   readonly contentType: string;
@@ -37,7 +38,7 @@ export function siblingsBody(
   accept: string | undefined,
 ): SiblingsBody {
   if (siblingsType(accept) === MULTIPART_TYPE) return multipart(contents, tag);
-  const json = JSON.stringify({ siblings: contents.map(siblingOf), context });
+  const json = JSON.stringify({ siblings: contents.map(valueJson), context } satisfies SiblingsAnswer);
   return { contentType: JSON_TYPE, body: Buffer.from(json) };
 }
 

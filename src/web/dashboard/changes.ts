@@ -1,7 +1,7 @@
 /**
  * The changes of a bucket or of one key, as they come from the bucket's feed.
  */
-import type { ChangeJson, ChangePageJson } from "#built/server/http/feed/change-json.js";
+import type { ChangeAnswer, ChangePageAnswer } from "#built/api/answers.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { linkTo, Section } from "../parts/shell.js";
@@ -17,7 +17,7 @@ const PAGE_CHANGES = 100;
 const PAUSE_MS = 250;
 const RETRY_MS = 2000;
 
-type Arrived = ChangeJson & { readonly at: string };
+type Arrived = ChangeAnswer & { readonly at: string };
 
 export interface Followed {
   /** The last change of each of the keys that have changed last, the newest first. */
@@ -70,7 +70,7 @@ async function follow(
     try {
       const query = queryOf({ after, key, limit: String(PAGE_CHANGES), wait: "10s" });
       const signal = AbortSignal.any([stop, AbortSignal.timeout(20_000)]);
-      const page = await ask<ChangePageJson>(`v1/buckets/${encodeURIComponent(bucket)}/changes${query}`, { signal });
+      const page = await ask<ChangePageAnswer>(`v1/buckets/${encodeURIComponent(bucket)}/changes${query}`, { signal });
       const isSkipping = page.hasMore && page.changes.length >= PAGE_CHANGES / 2;
       const isNews = page.changes.length > 0 || after === "now";
       update(({ changes, round, hasSkipped }) => ({
@@ -93,11 +93,11 @@ async function follow(
 }
 
 /** Each replica reports a write, so a change that is shown already keeps its place and its time. */
-function withNewest(shown: readonly Arrived[], changes: readonly ChangeJson[]): readonly Arrived[] {
+function withNewest(shown: readonly Arrived[], changes: readonly ChangeAnswer[]): readonly Arrived[] {
   const at = new Date().toLocaleTimeString();
   let all = shown;
   for (const change of changes) {
-    const isOfSame = (other: ChangeJson) =>
+    const isOfSame = (other: ChangeAnswer) =>
       (["key", "key64", "sort", "from", "to"] as const).every((field) => other[field] === change[field]);
     const isRepeated = (other: Arrived) => JSON.stringify({ ...change, at: other.at }) === JSON.stringify(other);
     if (!all.some(isRepeated)) all = [{ ...change, at }, ...all.filter((each) => !isOfSame(each))].slice(0, SHOWN_MAX);
@@ -131,13 +131,13 @@ export function Changes({ bucket, only, followed: { changes, state, hasSkipped }
   return h(Section, { title: "Changes", note }, html`<div class="stack">${content}</div>`);
 }
 
-function nameOf(bucket: string, { key, sort }: ChangeJson): VNode {
+function nameOf(bucket: string, { key, sort }: ChangeAnswer): VNode {
   if (key === undefined) return html`<span class="quiet">a key that is not text</span>`;
   const href = linkTo("keys", bucket, key, ...(sort === undefined ? [] : [sort]));
   return html`<a class="mono key" href=${href}>${keyText(key)}${sort !== undefined && html` · ${keyText(sort)}`}</a>`;
 }
 
-function stateOf(change: ChangeJson): VNode | VNode[] {
+function stateOf(change: ChangeAnswer): VNode | VNode[] {
   const { kind, from, to, siblings = [change] } = change;
   // The page does not ask for JSON values, so each has its bytes.
   if (kind === "put") return (siblings as Content[]).map((content) => h(Value, { content, form: "short" }));

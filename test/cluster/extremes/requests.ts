@@ -2,11 +2,11 @@
  * Requests in which one parameter, header or field is extreme. They are made from the description of the API, so a new
  * route, parameter or field is covered without a line here.
  */
+import { contextText } from "../../../src/api/value-json.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import type { Context } from "../../../src/core/crdt/causal-context.js";
 import { orderedToken } from "../../../src/core/replica/rows.js";
 import { listingCursor } from "../../../src/server/http/feed/listing.js";
-import { contextText } from "../../../src/server/http/headers.js";
 import { openApi } from "../../../src/server/http/openapi/openapi.js";
 import { postKindOf } from "../../../src/server/http/operations.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";

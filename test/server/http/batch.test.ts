@@ -1,11 +1,12 @@
 /** POST /v1/batch: the result of each item, and mistakes that refuse the whole batch. */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { after, before, beforeEach, test } from "node:test";
+import { contextText } from "../../../src/api/value-json.js";
 import type { Failure, FailureKind } from "../../../src/core/coordinator/coordinator.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
-import { contextText } from "../../../src/server/http/headers.js";
 import { eventually } from "../../eventually.js";
 import { ACTOR, type Answer, NOW_MS, startEdge, type TestEdge } from "./harness.js";
 

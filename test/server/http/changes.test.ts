@@ -1,7 +1,10 @@
 /** The route of a feed, before a store that holds its answers back. test/client/feed.test.ts has a real node. */
+
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { type TestContext, test } from "node:test";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
+import { VALUE_JSON } from "../../../src/core/crdt/redis-value.js";
 import type { ChangesOutcome, ChangesRequest } from "../../../src/core/feed/feed-api.js";
 import { hashOfToken, tokenLine } from "../../../src/server/edge/tokens.js";
 import { boundText } from "../../../src/server/http/feed/change-json.js";
@@ -95,4 +98,15 @@ test("the bounds of a cleared range are texts, also behind a prefix", async (con
   const answer = edge.ask("GET", `${PATH}?after=c`);
   await answerWith({ ...EMPTY, changes: [{ kind: "clear", key: utf8("k"), from: utf8(""), to: behind("2026") }] });
   assert.deepEqual((await answer).json.changes, [{ kind: "clear", key: "k", to: "2027" }]);
+});
+
+test("a change tells when a key of Redis' clients expires, which has that time inside its value", async (context) => {
+  const { edge, answerWith } = await startWithFeed(context);
+  const expiresAtMs = NOW_MS + 600_000;
+  const value = utf8(`{"type":"string","entries":["v"],"expiresAtMs":${expiresAtMs}}`);
+  const view = { contents: [{ contentType: VALUE_JSON, value }], context: EMPTY_CONTEXT };
+  const answer = edge.ask("GET", `${PATH}?after=c`);
+  await answerWith({ ...EMPTY, changes: [{ kind: "state", key: utf8("k"), sort: undefined, view }] });
+  const { changes } = (await answer).json as { changes: { expiresAt?: string }[] };
+  assert.equal(changes[0]?.expiresAt, new Date(expiresAtMs).toISOString());
 });

@@ -97,6 +97,14 @@ test("every legal query parameter is accepted by the description, and by the nod
   );
 });
 
+test("the lowest fencing token is accepted by the description, and by the node", async () => {
+  for (const method of ["put", "delete"]) {
+    described.checkParameter(`${method} ${KEYS}`, "fence", "0");
+    const answer = await edge.ask(method.toUpperCase(), "/v1/buckets/locks/keys/ada?fence=0");
+    assert.equal(answer.status, 204, String(answer.body));
+  }
+});
+
 const amount = fc.integer({ min: -9, max: 2 ** 52 });
 const setChange = fc.record(
   { add: fc.uniqueArray(text, { maxLength: 3 }), remove: fc.constant(["removed"]) },

@@ -1,11 +1,12 @@
 /** Row buckets over HTTP: cells by ?sort=, and ranges of cells. */
+
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import { Problem } from "../../../src/api/problem.js";
 import { parseQuery } from "../../../src/api/query.js";
+import { contextText } from "../../../src/api/value-json.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
-import { contextText } from "../../../src/server/http/headers.js";
 import { asBuffer, utf8 } from "../../../src/util/bytes.js";
 import { ACTOR, configOf, startEdge, type TestEdge } from "./harness.js";
 

@@ -1,9 +1,10 @@
 /** Answers about a key: bytes, headers, envelopes and failures. */
+
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
+import { contextText } from "../../../src/api/value-json.js";
 import type { Failure, FailureKind, WriteRequest } from "../../../src/core/coordinator/coordinator.js";
 import { contextUpTo, EMPTY_CONTEXT, encodeContext } from "../../../src/core/crdt/causal-context.js";
-import { contextText } from "../../../src/server/http/headers.js";
 import { ACTOR, NOW_MS, REPLICAS, startEdge, type TestEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";

@@ -2,52 +2,15 @@
  * A page of changes as JSON. A value has the fields that it has in the answer to a batch.
  */
 
-import { z } from "zod";
-import { count, flag, report, type TypeOf, text } from "../../../api/reports/fields.js";
-import { DATE } from "../../../api/reports/reports.js";
-import { siblingOf } from "../../../api/value-json.js";
+import { addressJson } from "../../../api/address.js";
+import type { ChangeAnswer } from "../../../api/answers.js";
+import { storedJson } from "../../../api/value-json.js";
 import type { ReadOutcome } from "../../../core/coordinator/coordinator.js";
-import { EMPTY_CONTEXT, highestTimeUs } from "../../../core/crdt/causal-context.js";
-import type { Content } from "../../../core/crdt/lattice.js";
+import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
 import type { FeedChange } from "../../../core/feed/feed-api.js";
-import { asBuffer, textOf } from "../../../util/bytes.js";
+import { asBuffer } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
-import { contextText } from "../headers.js";
 import { type MergedOutcome, mergeReads } from "../sibling-answers.js";
-
-const VALUE_FIELDS = {
-  contentType: text("The type with which the value was written."),
-  value: text("The value, in base64.").optional(),
-  json: z.unknown().describe("With values=json: a JSON value as it is, in place of value.").optional(),
-  expiresAt: DATE.describe("When the value expires. Only in an agreed bucket does a delete follow.").optional(),
-};
-
-const CHANGE = report("Change", {
-  kind: z
-    .enum(["put", "delete", "clear", "reset"])
-    .describe("clear: drop the key's cells between from and to. reset: drop all keys, because all are listed next."),
-  key: text("The key, if it is UTF-8. A reset has none.").optional(),
-  key64: text("The key in base64url, if it is not UTF-8. Only Redis' clients write such keys.").optional(),
-  sort: text("The sort key of a cell, in a row bucket.").optional(),
-  ...report("ChangedValue", VALUE_FIELDS).partial().shape,
-  siblings: z.array(report("ChangedSibling", VALUE_FIELDS)).describe("The values, if there are several.").optional(),
-  merged: flag("True if the bucket's merge function has made the value from siblings.").optional(),
-  context: text("As from a read of the key.").optional(),
-  fence: count("The fencing token of a value in an agreed bucket.").optional(),
-  from: text("The first sort key that was cleared. Left out if that is the first cell.").optional(),
-  to: text("The sort key before which the cleared range ends. Left out if it has no end.").optional(),
-});
-export type ChangeJson = TypeOf<typeof CHANGE>;
-
-export type ChangePageJson = TypeOf<typeof CHANGE_PAGE>;
-export const CHANGE_PAGE = report("ChangePage", {
-  changes: z.array(CHANGE).describe("To be applied in this order. The list may be empty."),
-  next: text("The `after` of the next request. Keep it once all changes of this page are applied."),
-  hasMore: flag("False: the reader has caught up."),
-  markAt: DATE.describe("All that was written before this time has been delivered. In a listing: when that began."),
-  lagMs: count("The time since `markAt`, by the node's clock."),
-  type: text("counter, set or map, if the values are of such a type.").optional(),
-});
 
 /** The changes as JSON. With `merge`, the bucket's merge function makes one value of siblings, as in a read. */
 export async function changesJson(
@@ -55,7 +18,7 @@ export async function changesJson(
   bucket: string,
   changes: readonly FeedChange[],
   merge: boolean,
-): Promise<ChangeJson[]> {
+): Promise<ChangeAnswer[]> {
   const reads = changes.map((change): ReadOutcome => {
     const view = change.kind === "state" ? change.view : { contents: [], context: EMPTY_CONTEXT };
     return { ok: true, view, replicas: [], repaired: [] };
@@ -64,7 +27,7 @@ export async function changesJson(
   const merged = merge
     ? await new Promise<readonly MergedOutcome[]>((resolve) => mergeReads(edge, addresses, reads, resolve))
     : reads;
-  const { isAgreed = false } = edge.bucket(bucket);
+  const { isAgreed } = edge.bucket(bucket);
   return changes.flatMap((change, index) =>
     change.kind === "clear" ? clearJson(change) : stateJson(bucket, change, merged[index] as Read, isAgreed),
   );
@@ -76,34 +39,17 @@ function stateJson(
   bucket: string,
   { key, sort }: Extract<FeedChange, { kind: "state" }>,
   { view, isMerged }: Read,
-  isAgreed: boolean,
-): ChangeJson {
-  const address = { ...keyJson(key), sort: sort && textOf(sort) };
-  const context = contextText({ bucket, key, sort }, view.context);
-  const [first, second] = view.contents;
-  if (first === undefined) return { kind: "delete", ...address, context };
-  if (second !== undefined) return { kind: "put", ...address, siblings: view.contents.map(valueJson), context };
-  const fence = isAgreed ? highestTimeUs(view.context) : undefined;
-  return { kind: "put", ...address, ...valueJson(first), merged: isMerged || undefined, context, fence };
+  isAgreed: boolean | undefined,
+): ChangeAnswer {
+  const kind = view.contents.length === 0 ? "delete" : "put";
+  const stored = storedJson({ bucket, key, sort }, view, isAgreed);
+  return { kind, ...addressJson({ key, sort }), ...stored, merged: isMerged || undefined };
 }
 
-function keyJson(key: Uint8Array): Pick<ChangeJson, "key" | "key64"> {
-  const text = textOf(key);
-  return text === undefined ? { key64: asBuffer(key).toString("base64url") } : { key: text };
-}
-
-function valueJson(content: Content) {
-  const { expiresAtMs } = content;
-  return {
-    ...siblingOf(content),
-    expiresAt: expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString(),
-  };
-}
-
-function clearJson({ key, from, to }: Extract<FeedChange, { kind: "clear" }>): ChangeJson[] {
+function clearJson({ key, from, to }: Extract<FeedChange, { kind: "clear" }>): ChangeAnswer[] {
   const first = boundText(from);
   if (first === undefined) return [];
-  return [{ kind: "clear", ...keyJson(key), from: first || undefined, to: to && boundText(to) }];
+  return [{ kind: "clear", ...addressJson({ key }), from: first || undefined, to: to && boundText(to) }];
 }
 
 const CODE_POINT_MAX = 0x10ffff;

@@ -8,7 +8,7 @@
  *     the feed's cursor . when the listing began . a page token, as in a list of keys
  */
 
-import type { KeyQuery } from "../../../api/query.js";
+import type { KeyQuery } from "../../../api/parameters.js";
 import type { Failed, ReadOutcome } from "../../../core/coordinator/coordinator.js";
 import type { ListOutcome, ListPosition } from "../../../core/coordinator/list.js";
 import type { RangeOutcome } from "../../../core/coordinator/range.js";

@@ -3,13 +3,13 @@
  * description of the API. Each is one declaration (route.ts), and server/admin-app.ts serves them.
  */
 
+import { DURATION_SCHEMA, NEVER_SCHEMA } from "../../../api/json-schemas.js";
+import { timeoutMsOf } from "../../../api/parameters.js";
 import { badRequest, overloaded, Problem, quoted } from "../../../api/problem.js";
-import { timeoutMsOf } from "../../../api/query.js";
 import { withJsonSchema } from "../../../api/reports/fields.js";
 import * as reports from "../../../api/reports/reports.js";
 import { SETTINGS } from "../../../api/reports/settings-reports.js";
 import { LOG_LEVELS, type Log, type LogLevel } from "../../../core/ports.js";
-import { DURATION_SCHEMA, NEVER_SCHEMA } from "../openapi/schemas.js";
 import { BACKUP_HOLD_ROUTES } from "./backup-hold.js";
 import { BUCKET_ROUTES } from "./buckets.js";
 import { CLUSTER_LOG_ROUTES } from "./cluster-log.js";

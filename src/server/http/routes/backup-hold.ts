@@ -1,20 +1,13 @@
 /**
  * The routes by which a backup holds transactions while it opens its snapshots: see core/agreement/transactions/backup-hold.ts.
  */
+
 import { createHash } from "node:crypto";
 import { badRequest, quoted } from "../../../api/problem.js";
-import { flag, report, type TypeOf, text, texts } from "../../../api/reports/fields.js";
+import type { HoldReport } from "../../../api/reports/backup-reports.js";
+import { HOLD } from "../../../api/reports/backup-reports.js";
 import type { HoldOutcome } from "../../../core/node/cluster-hold.js";
 import { flagParameter, type Parameter, type Route, route } from "./route.js";
-
-const HOLD = report("BackupHold", {
-  id: text("Snapshots between two answers with the same id and no failures have only whole transactions."),
-  failures: texts("The members that have not answered, each with its reason."),
-  held: flag("Whether the hold goes on."),
-  awaited: texts("With `together`: the members whose snapshots were not reported."),
-});
-
-export type HoldReport = TypeOf<typeof HOLD>;
 
 const ID_LENGTH = 16;
 

@@ -17,18 +17,17 @@ import {
   isBucketName,
   keyMistake,
 } from "../../../api/address.js";
+import type { KeyQuery } from "../../../api/parameters.js";
+import { sortBytesMax, sortRefusal } from "../../../api/parameters.js";
 import { limitProblem, Problem, quoted } from "../../../api/problem.js";
 import {
   cellRefusal,
   defaultQuery,
   FORMER_NAMES,
   inWordsOf,
-  type KeyQuery,
   LEVEL_PARAMETER,
   type Operation,
   PARAMETERS,
-  sortBytesMax,
-  sortRefusal,
 } from "../../../api/query.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchRequest } from "../../../core/coordinator/batch.js";
@@ -36,6 +35,7 @@ import type { ReadRequest, WriteRequest } from "../../../core/coordinator/coordi
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { Op } from "../../../core/crdt/operation.js";
 import { asBuffer, bytesToMapKey, utf8 } from "../../../util/bytes.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
 import { sentInteger, sentText } from "../../../util/sent-json.js";
 import { parseDurationMs } from "../../../util/text.js";
 import type { Edge } from "../../edge/edge.js";
@@ -54,7 +54,6 @@ import {
   checkNames,
   type Fields,
   fieldsOf,
-  JSON_TYPE,
   opOf,
   parsedJson,
   postKindOf,
@@ -451,7 +450,7 @@ export class BatchParser {
     }
     const name = operation === "read" ? "r" : "w";
     const { level } = query;
-    const problem = PARAMETERS[operation].get(name)?.(query, String(value), bucket, this.edge.limits);
+    const problem = PARAMETERS[operation].get(name)?.take(query, String(value), bucket, this.edge.limits);
     if (problem !== undefined) throw refuseWith(inWordsOf(LEVEL_PARAMETER, name, problem));
     if (this.fields[name] === undefined || level === query.level) return;
     throw refusal(LEVEL_PARAMETER, `is ${query.level}, and ${name} is ${level}; give one of them, or r and w`);
@@ -467,7 +466,7 @@ export class BatchParser {
     place = "",
   ): void {
     if (typeof value !== "string" && typeof value !== "number") throw refusal(`${place}${name}`, "takes a text");
-    const problem = PARAMETERS[operation].get(name)?.(query, String(value), bucket, this.edge.limits);
+    const problem = PARAMETERS[operation].get(name)?.take(query, String(value), bucket, this.edge.limits);
     if (problem !== undefined) throw refuseWith(new Problem(problem.code, `${place}${problem.detail}`));
   }
 

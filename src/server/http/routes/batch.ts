@@ -7,10 +7,13 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import { BATCH_PATH, isBatch } from "../../../api/address.js";
-import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
-import { siblingOf } from "../../../api/value-json.js";
-import type { BucketConfig } from "../../../core/config/cluster.js";
+import { BATCH_PATH } from "../../../api/address.js";
+import type { ItemAnswer } from "../../../api/answers.js";
+import { BATCH } from "../../../api/answers.js";
+import { batchSchema } from "../../../api/bodies.js";
+import { BEGAN_PARAMETER, DELETE_OPTION, headerParameter } from "../../../api/headers.js";
+import { badRequest, Problem } from "../../../api/problem.js";
+import { contextText, storedJson, valueJson, wrappedType } from "../../../api/value-json.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
 import type {
   Failure,
@@ -20,36 +23,51 @@ import type {
   WriteRequest,
 } from "../../../core/coordinator/coordinator.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
-import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
 import { editJson, type Fields } from "../../../core/crdt/map-fields.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
+import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
-import { attemptOf, contextText, idKeyOf } from "../headers.js";
+import { attemptOf, idKeyOf } from "../headers.js";
 import { answerText } from "../json-values.js";
-import { changedValue, isPostKind, JSON_TYPE, typeRefusal } from "../operations.js";
+import { changedValue, isPostKind, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { bodyEncodingRefusal, withBody } from "../server/body.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
-import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
+import { guarded, sendProblem, sendText } from "../server/responses.js";
 import { type MergedOutcome, mergeReads } from "../sibling-answers.js";
 import { type ParsedBatch, parseBatch } from "./batch-request.js";
+import type { DataRoute, HttpCall } from "./data-route.js";
+import { jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
 import { deleteOptions } from "./write-key.js";
 
-/** Answers a batch, now or later. False if the request has another path. */
-export function handleBatch(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
-  if (!isBatch(request.url as string)) return false;
-  const problem = beginBatch(edge, request, response);
-  if (problem !== undefined) refuse(edge, request, response, problem);
-  return true;
-}
+export const RUN_BATCH: DataRoute<true> = {
+  method: "POST",
+  name: "batch",
+  summary: "Many reads and writes. The answer is 200 even if some fail: each has a status of its own.",
+  headers: [
+    headerParameter(
+      "Idempotency-Key",
+      "The idempotencyKey of each write that has none of its own. Such a batch may write each key only once.",
+    ),
+    DELETE_OPTION,
+    BEGAN_PARAMETER,
+  ],
+  body: (limits) => ({
+    description: `At most ${limits.batchBytesMax} bytes.`,
+    types: { [JSON_TYPE]: batchSchema(limits) },
+  }),
+  answers: { 200: jsonAnswer("The result of each read and write.", BATCH) },
+  problems: [...WRITE_PROBLEMS, "type-mismatch", "too-large", "unsupported-media-type"],
+  begin,
+};
 
-/** Begins the request, or returns why it is refused. */
-function beginBatch(edge: HttpEdge, request: HttpRequest, response: HttpResponse): Problem | undefined {
-  const { headers, method, url } = request;
-  if (method !== "POST") return methodNotAllowed(method, "POST");
+function begin(call: HttpCall<true>): Problem | undefined {
+  const { edge, request, response } = call;
+  const { headers, url } = request;
   if (url !== BATCH_PATH) return badRequest("a batch takes no query parameters; its options are fields of its body");
   const idKey = idKeyOf(headers);
   if (idKey instanceof Problem) return idKey;
@@ -60,7 +78,7 @@ function beginBatch(edge: HttpEdge, request: HttpRequest, response: HttpResponse
   const attempt = attemptOf(headers, { repeatedMs: undefined });
   if (attempt instanceof Problem) return attempt;
   return withBody(
-    { edge, request, response },
+    call,
     { what: "a batch", bytesMax: edge.limits.batchBytesMax },
     (body) => enterItems(edge, request, parseBatch(edge, body, { idKey, attempt, ...options })),
     (parsed, bodyBytes) => run(edge, response, parsed, bodyBytes),
@@ -146,30 +164,28 @@ function record(edge: HttpEdge, { request }: ParsedBatch, outcome: BatchOutcome,
   edge.timeBatch([...request.reads, ...request.writes], startedMs);
 }
 
-function readResult(edge: HttpEdge, outcome: MergedOutcome, request: ReadRequest, hasDetails: boolean): object {
+function readResult(edge: Edge, outcome: MergedOutcome, request: ReadRequest, hasDetails: boolean): ItemAnswer {
   if (!outcome.ok) return failedResult(outcome.failure);
-  const { contents } = outcome.view;
-  const [content] = contents;
-  const context = contextText(request, outcome.view.context);
+  const { view } = outcome;
+  const [first, second] = view.contents;
   const bucket = edge.bucket(request.bucket);
   const type = wrappedType(bucket);
-  if (content === undefined) return { status: 404, code: "not-found", context, type };
-  const jsonOf = hasDetails ? detailed : siblingOf;
-  if (contents.length > 1) return { status: 300, siblings: contents.map(jsonOf), context };
-  const fence = bucket.isAgreed ? highestTimeUs(outcome.view.context) : undefined;
-  return { status: 200, ...jsonOf(content), merged: outcome.isMerged || undefined, context, fence, type };
+  const stored = storedJson(request, view, bucket.isAgreed);
+  if (first === undefined) return { status: 404, code: "not-found", context: stored.context, type };
+  const details = hasDetails ? detailsOf(view.contents) : undefined;
+  if (second !== undefined) return { status: 300, ...stored, ...details };
+  return { status: 200, ...stored, ...details, merged: outcome.isMerged || undefined, type };
 }
 
-/** The type of a bucket's values, if they are answered as `{"value": …}`. A register may hold the same JSON. */
-export function wrappedType({ type, cells = type }: BucketConfig): string | undefined {
-  return cells === "counter" || cells === "set" || cells === "map" ? cells : undefined;
-}
-
-/** A value with its expiry, and with the operation that makes an equal map. */
-function detailed(content: Content): object {
-  const { expiresAtMs, fields } = content;
+/**
+ * What a copy needs to make an equal value: the operation that makes its map, and its own `ttl`. A value of Redis'
+ * clients has its expiry inside, and its copy must not get a second one.
+ */
+function detailsOf(contents: readonly Content[]): Pick<ItemAnswer, "expiresAt" | "op" | "siblings"> {
+  if (contents.length > 1) return { siblings: contents.map((each) => ({ ...valueJson(each), ...detailsOf([each]) })) };
+  const { expiresAtMs, fields } = contents[0] as Content;
   const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
-  return { ...siblingOf(content), expiresAt, op: fields === undefined ? undefined : editJson(fields as Fields) };
+  return { expiresAt, op: fields === undefined ? undefined : editJson(fields as Fields) };
 }
 
 /** The results of writes as JSON. Increments that are one write share one text, which is made once. */
@@ -217,11 +233,14 @@ function writeResult(outcome: WriteOutcome, request: WriteRequest, { isMinimal, 
   const { kind } = request.op;
   if (!isPostKind(kind)) return short;
   const value = changedValue(kind, outcome);
-  const text = answerText({ status: 200, ...siblingOf({ contentType: JSON_TYPE, value }), context }, values);
+  const text = answerText(
+    { status: 200, ...valueJson({ contentType: JSON_TYPE, value }), context } satisfies ItemAnswer,
+    values,
+  );
   return { ...short, text, valueBytes: value.length };
 }
 
-function withoutValue(result: object): ResultText {
+function withoutValue(result: ItemAnswer): ResultText {
   const text = JSON.stringify(result);
   return { text, valueBytes: 0, short: text };
 }
@@ -232,7 +251,7 @@ const MINIMAL = withoutValue({ status: 204 });
  * The fields of a problem, without those that are the same for all problems of its code. A write whose condition failed
  * has the context of the present version.
  */
-function failedResult(failure: Failure, owner?: ContextKey): object {
+function failedResult(failure: Failure, owner?: ContextKey): ItemAnswer {
   const { status, code } = problemOf(failure, []);
   const { detail, level, required, received, alive, mayHaveApplied } = failure;
   const context = owner && failure.context ? contextText(owner, failure.context) : undefined;

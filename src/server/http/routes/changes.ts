@@ -6,21 +6,26 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { BUCKET_NAME_EXPECTED, changesBucket, isBucketName, splitTarget } from "../../../api/address.js";
-import { badRequest, methodNotAllowed, overloaded, Problem } from "../../../api/problem.js";
-import { type KeyQuery, parseQuery } from "../../../api/query.js";
+import type { ChangeAnswer, ChangePageAnswer } from "../../../api/answers.js";
+import { CHANGE_PAGE } from "../../../api/answers.js";
+import type { KeyQuery } from "../../../api/parameters.js";
+import { badRequest, overloaded, Problem } from "../../../api/problem.js";
+import { parseQuery } from "../../../api/query.js";
+import { wrappedType } from "../../../api/value-json.js";
 import type { Failed } from "../../../core/coordinator/coordinator.js";
 import type { ChangesOutcome, ChangesPage, ChangesRefusal } from "../../../core/feed/feed-api.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
+import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
-import { type ChangeJson, type ChangePageJson, changesJson } from "../feed/change-json.js";
+import { changesJson } from "../feed/change-json.js";
 import { type Listing, ListingPage, listingCursor, listingIn } from "../feed/listing.js";
 import { answerText } from "../json-values.js";
-import { JSON_TYPE } from "../operations.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
-import { fail, refuse, sendProblem, sendText } from "../server/responses.js";
-import { wrappedType } from "./batch.js";
+import { fail, sendProblem, sendText } from "../server/responses.js";
+import type { DataRoute } from "./data-route.js";
+import { DATA_PROBLEMS, jsonAnswer } from "./data-route.js";
 
 interface ChangesCall {
   readonly edge: HttpEdge;
@@ -30,20 +35,23 @@ interface ChangesCall {
   readonly query: KeyQuery;
 }
 
-/** Answers a request for changes, now or later. False if the request has another path. */
-export function handleChanges(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
-  const bucket = changesBucket(request.url as string);
-  if (bucket === undefined) return false;
-  const query = queryOf(edge, request, bucket);
-  if (query instanceof Problem) refuse(edge, request, response, query);
-  else answer({ edge, request, response, bucket, query }).catch((thrown) => fail(edge, response, thrown));
-  return true;
-}
+export const GET_CHANGES: DataRoute<string> = {
+  method: "GET",
+  name: "getChanges",
+  summary: "The changes of a bucket that has a feed, a page at a time. After 410, begin again with `after=start`.",
+  query: "changes",
+  answers: { 200: jsonAnswer("One page.", CHANGE_PAGE) },
+  problems: [...DATA_PROBLEMS, "no-feed", "cursor-expired"],
+  begin({ edge, request, response, address: bucket, queryText }) {
+    const query = queryOf(edge, bucket, queryText);
+    if (query instanceof Problem) return query;
+    answer({ edge, request, response, bucket, query }).catch((thrown) => fail(edge, response, thrown));
+    return undefined;
+  },
+};
 
-function queryOf(edge: HttpEdge, { method, url }: HttpRequest, bucket: string): KeyQuery | Problem {
-  if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
-  if (method !== "GET" && method !== "HEAD") return methodNotAllowed(method, "GET, HEAD");
-  const query = parseQuery("changes", splitTarget(url as string).queryText, edge.bucket(bucket), edge.limits);
+function queryOf(edge: Edge, bucket: string, queryText: string): KeyQuery | Problem {
+  const query = parseQuery("changes", queryText, edge.bucket(bucket), edge.limits);
   if (query instanceof Problem) return query;
   if (query.key !== undefined && query.prefix !== undefined) return badRequest("prefix: give it or key, not both");
   if (query.after === "") return badRequest("after is empty: give start, now, or the next of a page");
@@ -78,7 +86,7 @@ function noFeed(bucket: string, remedy = `run \`murmur bucket set ${bucket} --fe
   return new Problem("no-feed", `the bucket ${bucket} has no feed: ${remedy}`);
 }
 
-async function pageOf(call: ChangesCall): Promise<ChangePageJson | Problem> {
+async function pageOf(call: ChangesCall): Promise<ChangePageAnswer | Problem> {
   const { edge, bucket, query } = call;
   const { after = "now" } = query;
   const listing = listingIn(bucket, after);
@@ -109,7 +117,7 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
   });
 }
 
-async function listingPageOf(call: ChangesCall, listing: Listing): Promise<ChangePageJson | Problem> {
+async function listingPageOf(call: ChangesCall, listing: Listing): Promise<ChangePageAnswer | Problem> {
   const { edge, bucket, query } = call;
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
@@ -124,9 +132,9 @@ async function listingPageOf(call: ChangesCall, listing: Listing): Promise<Chang
 
 function pageJson(
   { edge, bucket }: ChangesCall,
-  changes: ChangeJson[],
+  changes: ChangeAnswer[],
   { next, markMs, hasMore }: Pick<ChangesPage, "next" | "markMs" | "hasMore">,
-): ChangePageJson {
+): ChangePageAnswer {
   const lagMs = Math.max(0, Math.round(edge.wallMs() - markMs));
   const type = wrappedType(edge.bucket(bucket));
   return { changes, next, hasMore, markAt: new Date(markMs).toISOString(), lagMs, type };

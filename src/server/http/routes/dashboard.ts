@@ -4,8 +4,8 @@
  */
 
 import { splitTarget } from "../../../api/address.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
 import { prefers } from "../headers.js";
-import { JSON_TYPE } from "../operations.js";
 import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";

@@ -2,60 +2,42 @@
  * `GET /v1/buckets/{bucket}/indexes/{index}`: the keys whose values match a query of a secondary index, page by page.
  */
 
-import {
-  addressJson,
-  BUCKET_NAME_EXPECTED,
-  base64urlDecoded,
-  isBucketName,
-  splitTarget,
-} from "../../../api/address.js";
-import { badRequest, methodNotAllowed, Problem, quoted } from "../../../api/problem.js";
+import type { IndexAddress } from "../../../api/address.js";
+import { addressJson, BUCKET_NAME_EXPECTED, base64urlDecoded, isBucketName } from "../../../api/address.js";
+import type { FoundAnswer, FoundPageAnswer } from "../../../api/answers.js";
+import { FOUND_PAGE } from "../../../api/answers.js";
+import { badRequest, Problem, quoted } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
-import { siblingOf } from "../../../api/value-json.js";
+import { storedJson } from "../../../api/value-json.js";
 import { declaredFields, type Index } from "../../../core/config/bucket-features.js";
 import { indexRefusal, parseFields } from "../../../core/config/index-definition.js";
-import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { FoundItem } from "../../../core/indexes/find.js";
 import { queryFault } from "../../../core/indexes/terms.js";
 import { equalBytes, utf8 } from "../../../util/bytes.js";
 import { hash128 } from "../../../util/hash.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
 import { nearestName } from "../../../util/text.js";
-import { contextText } from "../headers.js";
 import { answerText } from "../json-values.js";
-import { JSON_TYPE } from "../operations.js";
-import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
-import { guarded, refuse, sendText } from "../server/responses.js";
+import { guarded, sendText } from "../server/responses.js";
+import type { DataRoute, HttpCall } from "./data-route.js";
+import { DATA_PROBLEMS, jsonAnswer } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
-const PATH = /^\/v1\/buckets\/([^/]*)\/indexes\/([^/]*)$/;
 const CHECKSUM_SEED = 0x66696e64;
 const CHECKSUM_BYTES = 8;
 
-interface FindTarget {
-  readonly bucket: string;
-  readonly name: string;
-  readonly queryText: string;
-}
+export const FIND: DataRoute<IndexAddress> = {
+  method: "GET",
+  name: "find",
+  summary: "The keys whose values match, with these values, in the order of a secondary index.",
+  query: "find",
+  answers: { 200: jsonAnswer("One page.", FOUND_PAGE) },
+  problems: [...DATA_PROBLEMS, "no-such-index", "index-building"],
+  begin,
+};
 
-/** Answers a query, now or later. False if the request has another path. */
-export function handleFind(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
-  const { path, queryText } = splitTarget(request.url as string);
-  const [, bucket, name] = PATH.exec(path) ?? [];
-  if (bucket === undefined || name === undefined) return false;
-  const problem = beginFind(edge, request, response, { bucket, name, queryText });
-  if (problem !== undefined) refuse(edge, request, response, problem);
-  return true;
-}
-
-/** Begins the request, or returns why it is refused. */
-function beginFind(
-  edge: HttpEdge,
-  { method }: HttpRequest,
-  response: HttpResponse,
-  { bucket, name, queryText }: FindTarget,
-): Problem | undefined {
-  if (method !== "GET" && method !== "HEAD") return methodNotAllowed(method, "GET, HEAD");
+function begin({ edge, response, address: { bucket, name }, queryText }: HttpCall<IndexAddress>): Problem | undefined {
   if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
   const settings = edge.bucket(bucket);
   const parameters = parseQuery("find", queryText, settings, edge.limits);
@@ -83,9 +65,15 @@ function beginFind(
       edge.count("read", bucket, level, outcome);
       edge.recordPage("find", bucket, outcome, startedMs);
       if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-      const items = outcome.items.map((item) => itemOf(bucket, item, settings.isAgreed === true));
+      const items = outcome.items.map((item) => foundJson(bucket, item, settings.isAgreed));
       const next = outcome.next === undefined ? null : pageTokenOf(scope, outcome.next);
-      sendText(edge, response, 200, JSON_TYPE, answerText({ items, next }, parameters.values));
+      sendText(
+        edge,
+        response,
+        200,
+        JSON_TYPE,
+        answerText({ items, next } satisfies FoundPageAnswer, parameters.values),
+      );
     }),
   );
   return undefined;
@@ -127,21 +115,7 @@ function checksumOf(scope: string, place: Uint8Array): Uint8Array {
   return hash128(CHECKSUM_SEED, Buffer.concat([utf8(scope), place])).subarray(0, CHECKSUM_BYTES);
 }
 
-/** An item as JSON, with all its siblings if it has several. */
-function itemOf(bucket: string, item: FoundItem, isAgreed: boolean): object {
-  const { view } = item;
-  const { key, key64, sort } = addressJson(item);
-  const contents = view.contents.map(siblingOf);
-  const single = contents.length === 1 ? contents[0] : undefined;
-  return {
-    key,
-    key64,
-    sort,
-    contentType: single?.contentType,
-    value: single?.value,
-    expiresAt: single?.expiresAt,
-    siblings: single === undefined ? contents : undefined,
-    context: contextText({ bucket, key: item.key, sort: sort === undefined ? undefined : item.sort }, view.context),
-    fence: isAgreed ? highestTimeUs(view.context) : undefined,
-  };
+function foundJson(bucket: string, { key, sort, view }: FoundItem, isAgreed: boolean | undefined): FoundAnswer {
+  const owner = { bucket, key, sort: sort.length === 0 ? undefined : sort };
+  return { ...addressJson(owner), ...storedJson(owner, view, isAgreed) };
 }

@@ -3,10 +3,10 @@
  */
 
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
+import { NAME_SCHEMA } from "../../../api/json-schemas.js";
 import { badRequest, type Problem, quoted } from "../../../api/problem.js";
 import { type Changeable, NO_TTL } from "../../../core/config/bucket-overrides.js";
 import type { Replication } from "../../../core/config/cluster.js";
-import { NAME_SCHEMA } from "../openapi/schemas.js";
 import type { Parameter } from "./route.js";
 
 const NAME_EXPECTED = "1 to 64 of A-Z a-z 0-9 _ . -";

@@ -2,6 +2,7 @@
  * Changes of the layout. Edits are staged in the cluster log; the plan shows what they would move; a commit begins it.
  */
 
+import { COUNT_SCHEMA } from "../../../api/json-schemas.js";
 import { badRequest, Problem, quoted } from "../../../api/problem.js";
 import { LAYOUT, type LayoutReport, MEMBERS, PLAN } from "../../../api/reports/layout-reports.js";
 import { indispensable } from "../../../core/cluster-log/next-command.js";
@@ -18,7 +19,6 @@ import type { ClusterView } from "../../layout/cluster-view.js";
 import { awaitNewNodes, conflict, decide, freshViewOf, localViewOf } from "../../layout/deciding.js";
 import { deadOf, planOf } from "../../layout/plan.js";
 import { statusOf } from "../../layout/status.js";
-import { COUNT_SCHEMA } from "../openapi/schemas.js";
 import { NODES, nameParameter, REPLICATION, requiredName, SOME_NODES, TRAITS } from "./layout-parameters.js";
 import { type Route, type RouteCall, route } from "./route.js";
 

@@ -3,17 +3,19 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { base64urlDecoded, bucketAddress, splitTarget } from "../../../api/address.js";
-import { badRequest, methodNotAllowed, Problem } from "../../../api/problem.js";
+import { base64urlDecoded } from "../../../api/address.js";
+import type { KeyPageAnswer } from "../../../api/answers.js";
+import { KEY_PAGE } from "../../../api/answers.js";
+import { badRequest, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { orderedToken } from "../../../core/replica/rows.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken, positionIn } from "../../../util/page-token.js";
-import type { HttpRequest, HttpResponse } from "../server/http-call.js";
-import type { HttpEdge } from "../server/http-edge.js";
-import { guarded, refuse, sendText } from "../server/responses.js";
+import { guarded, sendText } from "../server/responses.js";
+import type { DataRoute, HttpCall } from "./data-route.js";
+import { DATA_PROBLEMS, jsonAnswer } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
 /** The position in a page token; undefined if `text` is not one of this bucket. */
@@ -25,26 +27,17 @@ export function readPageToken(bucket: string, text: string): ListPosition | unde
   return position.token === orderedToken(tokenOf(position.key)) ? position : undefined;
 }
 
-/** Answers a listing, now or later. False if the request has another path. */
-export function handleList(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
-  const { path, queryText } = splitTarget(request.url as string);
-  const bucket = bucketAddress(path);
-  if (bucket === undefined) return false;
-  const problem = bucket instanceof Problem ? bucket : beginList(edge, request, response, bucket, queryText);
-  if (problem !== undefined) refuse(edge, request, response, problem);
-  return true;
-}
+export const LIST_KEYS: DataRoute<string> = {
+  method: "GET",
+  name: "listKeys",
+  summary: "The keys of a bucket, a page at a time.",
+  query: "list",
+  answers: { 200: jsonAnswer("One page.", KEY_PAGE) },
+  problems: DATA_PROBLEMS,
+  begin,
+};
 
-/** Begins the request, or returns why it is refused. */
-function beginList(
-  edge: HttpEdge,
-  request: HttpRequest,
-  response: HttpResponse,
-  bucket: string,
-  queryText: string,
-): Problem | undefined {
-  const { method } = request;
-  if (method !== "GET" && method !== "HEAD") return methodNotAllowed(method, "GET, HEAD");
+function begin({ edge, response, address: bucket, queryText }: HttpCall<string>): Problem | undefined {
   const query = edge.unknownBucket(bucket) ?? parseQuery("list", queryText, edge.bucket(bucket), edge.limits);
   if (query instanceof Problem) return query;
   const after = query.after === undefined ? undefined : readPageToken(bucket, query.after);
@@ -65,7 +58,7 @@ function beginList(
       const binary = keys.length === outcome.keys.length ? undefined : outcome.keys.filter((key) => !isUtf8(key));
       const keys64 = binary?.map((key) => asBuffer(key).toString("base64url"));
       const next = outcome.next === undefined ? null : pageToken(bucket, outcome.next);
-      sendText(edge, response, 200, "application/json", JSON.stringify({ keys, keys64, next }));
+      sendText(edge, response, 200, "application/json", JSON.stringify({ keys, keys64, next } satisfies KeyPageAnswer));
     }),
   );
   return undefined;

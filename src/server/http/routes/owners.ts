@@ -3,12 +3,13 @@
  */
 
 import { reportAddress } from "../../../api/address.js";
+import { DURATION_SCHEMA } from "../../../api/json-schemas.js";
+import { SORT, sortBytesMax, sortRefusal, timeoutMsOf } from "../../../api/parameters.js";
 import { overloaded, Problem } from "../../../api/problem.js";
-import { cellRefusal, sortBytesMax, sortRefusal, timeoutMsOf } from "../../../api/query.js";
+import { cellRefusal } from "../../../api/query.js";
 import { OWNERS, REPLICAS, type ReplicasReport } from "../../../api/reports/reports.js";
 import { asBuffer, utf8 } from "../../../util/bytes.js";
 import { NO_ROOM } from "../../edge/read-budget.js";
-import { DURATION_SCHEMA } from "../openapi/schemas.js";
 import { type Route, route } from "./route.js";
 
 /** The routes about the owners of a key. Each has a second form with the key in base64url: see address.ts. */
@@ -35,11 +36,7 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
     name: `getReplicas${form}`,
     summary: "What each replica of a key holds, with the timestamp and the writer. Nothing is repaired.",
     parameters: {
-      sort: {
-        description: "The sort key of a cell. Required in a row bucket, and not allowed in others.",
-        schema: { type: "string", minLength: 1 },
-        parse: ([text]) => text,
-      },
+      sort: { description: SORT.description, schema: SORT.schema, parse: ([text]) => text },
       timeout: {
         description: "How long to wait for the replicas.",
         schema: DURATION_SCHEMA,

@@ -1,22 +1,15 @@
 /**
  * The routes of publish and subscribe. Their roles depend on the channels, so the handlers check them.
  */
+
 import type { z } from "zod";
 import { badRequest, Problem } from "../../../api/problem.js";
-import { count, flag, report, text, texts } from "../../../api/reports/fields.js";
+import { CHANGED_STREAM, PUBLISHED } from "../../../api/reports/pubsub-reports.js";
 import { scopeOf, type Topic } from "../../../core/pubsub/pubsub.js";
 import { utf8 } from "../../../util/bytes.js";
 import { expectedBytes, readBody } from "../server/body.js";
 import { ANSWERED, type Parameter, type Route, type RouteCall, route } from "./route.js";
 import { topicsRefusal } from "./subscriptions.js";
-
-const PUBLISHED = report("Published", {
-  receivers: count("The subscriptions that got the message, at all nodes that have answered."),
-  unreached: texts("Nodes that are down, late or of an earlier release."),
-  cutOff: flag("This node reaches few others: publish through another one."),
-});
-
-const CHANGED = report("ChangedStream", { stream: text("Its id.") });
 
 function nameRefusal(what: string, name: string, bytesMax: number): Problem | undefined {
   const { length } = utf8(name);
@@ -51,7 +44,7 @@ function changeRoute(method: "PUT" | "DELETE", name: string, summary: string): R
     summary,
     parameters: TOPICS,
     answer: {
-      schema: CHANGED,
+      schema: CHANGED_STREAM,
       description:
         "The change is effective. If the stream is at another node, which refuses it, the stream ends with `bye`.",
     },

@@ -4,34 +4,49 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import { type Address, partitionAddress, splitTarget } from "../../../api/address.js";
-import { badRequest, methodNotAllowed, Problem, quoted } from "../../../api/problem.js";
-import { type KeyQuery, parseQuery } from "../../../api/query.js";
-import { siblingOf } from "../../../api/value-json.js";
+import type { Address } from "../../../api/address.js";
+import type { CellAnswer, CellPageAnswer, DeletedAnswer } from "../../../api/answers.js";
+import { CELL_PAGE, DELETED } from "../../../api/answers.js";
+import type { KeyQuery } from "../../../api/parameters.js";
+import { badRequest, Problem, quoted } from "../../../api/problem.js";
+import { parseQuery } from "../../../api/query.js";
+import { storedJson, wrappedType } from "../../../api/value-json.js";
 import { ownersCount } from "../../../core/config/cluster.js";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { readLevelBefore } from "../../../core/coordinator/quorum.js";
 import type { LivingCell, RangeOutcome } from "../../../core/coordinator/range.js";
-import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import { asBuffer, compareBytes } from "../../../util/bytes.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
 import { timeLeftMs } from "../../../util/request-time.js";
 import { tableWriteRefusal } from "../../edge/table-buckets.js";
-import { addTiming, contextText } from "../headers.js";
+import { addTiming } from "../headers.js";
 import { answerText } from "../json-values.js";
-import { JSON_TYPE } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { hasBody } from "../server/body.js";
-import type { HttpCall, HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
-import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
-import { worstProblem, wrappedType } from "./batch.js";
+import { guarded, sendProblem, sendText } from "../server/responses.js";
+import { worstProblem } from "./batch.js";
+import type { DataRoute, HttpCall } from "./data-route.js";
+import { DATA_PROBLEMS, jsonAnswer } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
+
+export const DELETE_CELLS: DataRoute = {
+  method: "DELETE",
+  name: "deleteCells",
+  summary:
+    "Deletes the cells of a key, a page with each request. Repeat it with `from` set to `next`, or send `clear=true`.",
+  query: "range-delete",
+  answers: { 200: jsonAnswer("How many were deleted, and where to go on.", DELETED) },
+  problems: [...DATA_PROBLEMS, "forbidden", "type-mismatch", "too-large", "not-built", "disk-full"],
+  begin: (call) => headerRefusal(call.request.headers) ?? deleteRange(call),
+};
 
 /** The share of the deadline for reading the cells. */
 const READING_SHARE = 0.5;
 
 /**
- * Deletes a page of cells. Begins the request, or returns why it is refused.
+ * Deletes a page of cells.
  *
  * Unlike a clear, this works for cells of every type. A page of
  * cells is read first, at a level that sees every write that the deletes have to replace. Then each cell is deleted
@@ -100,7 +115,14 @@ function clearRange({ edge, response, address, checkedAtStep }: HttpCall, query:
       if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
       const headers: string[] = [];
       addTiming(headers, outcome.replicas);
-      sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ cleared: true, next: null }), headers);
+      sendText(
+        edge,
+        response,
+        200,
+        JSON_TYPE,
+        JSON.stringify({ cleared: true, next: null } satisfies DeletedAnswer),
+        headers,
+      );
     }),
   );
 }
@@ -134,30 +156,21 @@ function failureOf(writes: readonly WriteRequest[], outcomes: readonly WriteOutc
 }
 
 function answer(edge: HttpEdge, response: HttpResponse, { cells, next }: Found): void {
-  const body = { deleted: cells.length, next: next === undefined ? null : asBuffer(next).toString() };
+  const body: DeletedAnswer = { deleted: cells.length, next: next === undefined ? null : asBuffer(next).toString() };
   sendText(edge, response, 200, JSON_TYPE, JSON.stringify(body));
 }
 
-/** Answers a request for a range, now or later. False if the request has another path. */
-export function handleRange(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
-  const { path, queryText } = splitTarget(request.url as string);
-  const address = partitionAddress(path, edge.limits.keyBytesMax);
-  if (address === undefined) return false;
-  const problem =
-    address instanceof Problem
-      ? address
-      : (edge.addressRefusal(address) ??
-        beginRange({ edge, request, response, address, queryText, checkedAtStep: edge.node.step }));
-  if (problem !== undefined) refuse(edge, request, response, problem);
-  return true;
-}
+export const GET_CELLS: DataRoute = {
+  method: "GET",
+  name: "getCells",
+  summary: "The cells of a key of a row bucket, in the order of their sort keys.",
+  query: "range",
+  answers: { 200: jsonAnswer("One page.", CELL_PAGE) },
+  problems: DATA_PROBLEMS,
+  begin: readRange,
+};
 
-/** Begins the request, or returns why it is refused. */
-function beginRange(call: HttpCall): Problem | undefined {
-  const { edge, request, response, address, queryText } = call;
-  const { method, headers } = request;
-  if (method === "DELETE") return headerRefusal(headers) ?? deleteRange(call);
-  if (method !== "GET" && method !== "HEAD") return methodNotAllowed(method, "GET, HEAD, DELETE");
+function readRange({ edge, response, address, queryText }: HttpCall): Problem | undefined {
   const query = parseQuery("range", queryText, edge.bucket(address.bucket), edge.limits);
   if (query instanceof Problem) return query;
   const refusal = edge.enter(0);
@@ -179,8 +192,8 @@ function beginRange(call: HttpCall): Problem | undefined {
       for (const { view } of outcome.cells) edge.siblingWarnings.check(address.bucket, address.key, view);
       const settings = edge.bucket(address.bucket);
       const type = wrappedType(settings);
-      const cells = outcome.cells.map((cell) => cellOf(address, cell, settings.isAgreed === true));
-      const body = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
+      const cells = outcome.cells.map((cell) => cellJson(address, cell, settings.isAgreed));
+      const body: CellPageAnswer = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
       sendText(edge, response, 200, JSON_TYPE, answerText(body, query.values), headers);
     }),
   );
@@ -198,17 +211,6 @@ function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
 
 const NO_BODY = "a delete of cells has no body; choose the cells with the parameters from and to";
 
-/** A cell as JSON, with all its siblings if it has several. */
-function cellOf({ bucket, key }: Address, { sort, view }: LivingCell, isAgreed: boolean): unknown {
-  const contents = view.contents.map(siblingOf);
-  const single = contents.length === 1 ? contents[0] : undefined;
-  return {
-    sort: asBuffer(sort).toString(),
-    contentType: single?.contentType,
-    value: single?.value,
-    expiresAt: single?.expiresAt,
-    siblings: single === undefined ? contents : undefined,
-    context: contextText({ bucket, key, sort }, view.context),
-    fence: isAgreed ? highestTimeUs(view.context) : undefined,
-  };
+function cellJson({ bucket, key }: Address, { sort, view }: LivingCell, isAgreed: boolean | undefined): CellAnswer {
+  return { sort: asBuffer(sort).toString(), ...storedJson({ bucket, key, sort }, view, isAgreed) };
 }

@@ -7,19 +7,24 @@
 import { hash } from "node:crypto";
 import { performance } from "node:perf_hooks";
 import type { Address } from "../../../api/address.js";
+import { addressJson } from "../../../api/address.js";
+import type { EnvelopeAnswer } from "../../../api/answers.js";
+import { ENVELOPE, PROBLEM, SIBLINGS } from "../../../api/answers.js";
 import { viewOfPart } from "../../../api/collection-parts.js";
-import { Problem } from "../../../api/problem.js";
-import type { KeyQuery } from "../../../api/query.js";
-import { contentTypeToSend, expiryText, siblingOf } from "../../../api/value-json.js";
+import { headerParameter } from "../../../api/headers.js";
+import type { KeyQuery } from "../../../api/parameters.js";
+import { PROBLEM_TYPE, Problem } from "../../../api/problem.js";
+import { contentTypeToSend, expiryText, valueJson } from "../../../api/value-json.js";
 import type { Failure } from "../../../core/coordinator/coordinator.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
-import { asBuffer, textOf } from "../../../util/bytes.js";
+import { asBuffer } from "../../../util/bytes.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { acceptsEnvelope, addTiming, ENVELOPE_TYPE, isActiveContent, keyHeaders, startMs, tookMs } from "../headers.js";
 import { unmetStatus } from "../preconditions.js";
 import { rememberingParser } from "../repeated-query.js";
-import type { HttpCall, HttpResponse } from "../server/http-call.js";
+import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, sendProblem, sendTogether } from "../server/responses.js";
 import {
@@ -29,6 +34,47 @@ import {
   siblingsBody,
   siblingsType,
 } from "../sibling-answers.js";
+import type { DataRoute, HttpCall } from "./data-route.js";
+import { BYTES_SCHEMA, DATA_PROBLEMS, keyAnswer } from "./data-route.js";
+
+export const GET_VALUE: DataRoute = {
+  method: "GET",
+  name: "getValue",
+  summary: "The value of a key.",
+  query: "read",
+  headers: [
+    headerParameter("If-None-Match", "ETags: the answer is 304 if one of them is that of the value."),
+    headerParameter("If-Match", "ETags: the answer is 412 if none of them is that of the value."),
+    headerParameter("Murmur-Late", "A node whose answer the caller has waited for in vain. It is asked last."),
+  ],
+  answers: {
+    // Generated clients send the first JSON type of this list in Accept, and expect what the first entry says.
+    200: keyAnswer(`The value, with its own Content-Type. With \`Accept: ${ENVELOPE_TYPE}\`, its envelope.`, {
+      "*/*": BYTES_SCHEMA,
+      [JSON_TYPE]: { description: "A value that was stored as JSON." },
+      [ENVELOPE_TYPE]: ENVELOPE,
+    }),
+    300: keyAnswer("Several concurrent values (siblings). To resolve them, PUT one value with this context.", {
+      "multipart/mixed": BYTES_SCHEMA,
+      [JSON_TYPE]: SIBLINGS,
+      [ENVELOPE_TYPE]: ENVELOPE,
+    }),
+    304: keyAnswer("The client has the present value."),
+    404: keyAnswer("The key has no value. The answer still has a context, which covers deletes.", {
+      [PROBLEM_TYPE]: PROBLEM,
+      [ENVELOPE_TYPE]: ENVELOPE,
+    }),
+  },
+  problems: [...DATA_PROBLEMS, "precondition-failed", "type-mismatch"],
+  begin: read,
+};
+
+export const HEAD_VALUE: DataRoute = {
+  ...GET_VALUE,
+  method: "HEAD",
+  name: "headValue",
+  summary: "As GET, without the value.",
+};
 
 type Found = Extract<MergedOutcome, { ok: true }>;
 
@@ -41,11 +87,10 @@ function envelope(address: Address, query: KeyQuery, outcome: Found, context: st
   const [single] = contents.length === 1 ? contents : [];
   return JSON.stringify({
     bucket: address.bucket,
-    key: textOf(address.key),
-    ...(address.isBinary ? { key64: Buffer.from(address.key).toString("base64url") } : {}),
+    ...addressJson(address),
     found: contents.length > 0,
-    ...(single === undefined ? {} : siblingOf(single)),
-    siblings: contents.length > 1 ? contents.map(siblingOf) : [],
+    ...(single === undefined ? {} : valueJson(single)),
+    siblings: contents.length > 1 ? contents.map(valueJson) : [],
     ...(outcome.isMerged ? { merged: true } : {}),
     context,
     level: query.level,
@@ -53,19 +98,19 @@ function envelope(address: Address, query: KeyQuery, outcome: Found, context: st
       node: asked.node,
       ms: tookMs(asked) ?? null,
       askedMs: startMs(asked),
-      role: asked.role,
+      // Only writes leave hints.
+      role: asked.role as Exclude<typeof asked.role, "hint">,
       state: asked.state,
     })),
     repaired: outcome.repaired,
     // Release 0.1.0 called this field `mended`.
     mended: outcome.repaired,
-  });
+  } satisfies EnvelopeAnswer);
 }
 
 const parseReadQuery = rememberingParser("read");
 
-/** Begins the request, or returns why it is refused. */
-export function read(call: HttpCall): Problem | undefined {
+function read(call: HttpCall): Problem | undefined {
   const { edge, response, address, queryText } = call;
   const query = parseReadQuery(queryText, edge.bucket(address.bucket), edge.limits);
   if (query instanceof Problem) return query;

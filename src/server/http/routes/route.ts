@@ -13,6 +13,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ZodType } from "zod";
 import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../../../api/address.js";
+import type { Json } from "../../../api/json-schemas.js";
+import { COUNT_SCHEMA } from "../../../api/json-schemas.js";
 import { badRequest, Problem, type ProblemCode, quoted } from "../../../api/problem.js";
 import type { TypeOf } from "../../../api/reports/fields.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
@@ -21,7 +23,6 @@ import type { Log } from "../../../core/ports.js";
 import type { CallerWatch } from "../../edge/caller-watch.js";
 import type { RequiredRole } from "../../edge/tokens.js";
 import type { Survey } from "../../survey/survey.js";
-import { COUNT_SCHEMA, type Json } from "../openapi/schemas.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import type { Events } from "./events.js";
 import type { Subscriptions } from "./subscriptions.js";

@@ -8,6 +8,7 @@
  * A change is sent to all nodes before the answer, which names those that have not stored it.
  */
 
+import { DURATION_SCHEMA, NAME_SCHEMA } from "../../../api/json-schemas.js";
 import { badRequest, overloaded, Problem, quoted } from "../../../api/problem.js";
 import { CREATED_TOKEN, REVOKED_TOKEN, TOKENS } from "../../../api/reports/reports.js";
 import { YEAR_MS } from "../../../core/config/limits.js";
@@ -23,7 +24,6 @@ import {
   ROLES,
   tokenLine,
 } from "../../edge/tokens.js";
-import { DURATION_SCHEMA, NAME_SCHEMA } from "../openapi/schemas.js";
 import { type Route, route } from "./route.js";
 
 /** The longest life of a token. Its expiry is written as a date of RFC 3339, whose year has four digits. */

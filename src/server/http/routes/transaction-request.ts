@@ -4,8 +4,10 @@
  *     {"writes": [{"bucket": "emails", "key": "ada@example.com", "value": "YWRh", "ifAbsent": true}],
  *      "checks": [{"bucket": "teams", "key": "red", "ifVersion": "…"}]}
  */
+
 import { createHash } from "node:crypto";
 import { isBucketName } from "../../../api/address.js";
+import { TRANSACTION_ITEM_FIELDS } from "../../../api/bodies.js";
 import { Problem, quoted } from "../../../api/problem.js";
 import {
   TRANSACTION_KEYS_MAX,
@@ -17,20 +19,12 @@ import {
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ChangeId } from "../../../core/crdt/operation.js";
 import { bytesToMapKey } from "../../../util/bytes.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
 import { sentText } from "../../../util/sent-json.js";
 import type { Edge } from "../../edge/edge.js";
 import { keepRefusal } from "../expiry.js";
 import { hasJson, type ValueForm, valueFormIn, withJsonBytes } from "../json-values.js";
-import {
-  catchRefusal,
-  checkNames,
-  type Fields,
-  fieldsOf,
-  JSON_TYPE,
-  parsedJson,
-  refusal,
-  refuseWith,
-} from "../operations.js";
+import { catchRefusal, checkNames, type Fields, fieldsOf, parsedJson, refusal, refuseWith } from "../operations.js";
 import { conditionOfItem, withIfExists } from "../preconditions.js";
 import { BatchParser } from "./batch-request.js";
 
@@ -41,14 +35,6 @@ export interface ParsedTransaction extends TransactRequest {
   readonly keeping: readonly TransactionWrite[];
   readonly reads: readonly TransactionKey[];
 }
-
-const READ_FIELDS = ["bucket", "key", "key64", "sort"];
-const CHECK_FIELDS = [...READ_FIELDS, "ifAbsent", "ifVersion", "ifExists"];
-export const TRANSACTION_ITEM_FIELDS = {
-  reads: READ_FIELDS,
-  checks: CHECK_FIELDS,
-  writes: [...CHECK_FIELDS, "value", "json", "contentType", "ttl", "delete", "fence"],
-} as const;
 
 type List = keyof typeof TRANSACTION_ITEM_FIELDS;
 

@@ -6,9 +6,13 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import { splitTarget, TRANSACTION_PATH } from "../../../api/address.js";
-import { badRequest, limitProblem, methodNotAllowed, Problem } from "../../../api/problem.js";
-import { siblingOf } from "../../../api/value-json.js";
+import { TRANSACTION_PATH } from "../../../api/address.js";
+import type { ItemAnswer, TransactionAnswer, TransactionRefusalAnswer } from "../../../api/answers.js";
+import { TRANSACTION, TRANSACTION_REFUSAL } from "../../../api/answers.js";
+import { transactionSchema } from "../../../api/bodies.js";
+import { BEGAN_PARAMETER, CALL_PARAMETER, headerParameter } from "../../../api/headers.js";
+import { badRequest, limitProblem, PROBLEM_TYPE, Problem } from "../../../api/problem.js";
+import { contextText, storedJson } from "../../../api/value-json.js";
 import type {
   FailedItem,
   ReadTogetherOutcome,
@@ -16,39 +20,59 @@ import type {
   TransactOutcome,
 } from "../../../core/agreement/transactions/transaction-api.js";
 import type { Failure } from "../../../core/coordinator/coordinator.js";
-import { highestTimeUs } from "../../../core/crdt/causal-context.js";
 import type { View } from "../../../core/crdt/lattice.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
 import { withFields } from "../../../util/with-fields.js";
 import type { Items } from "../../edge/access.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries } from "../expiry.js";
-import { attemptOf, contextText, idKeyOf } from "../headers.js";
+import { attemptOf, idKeyOf } from "../headers.js";
 import { answerText } from "../json-values.js";
-import { JSON_TYPE, typeRefusal } from "../operations.js";
+import { typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
 import { bodyEncodingRefusal, withBody } from "../server/body.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
-import { guarded, refuse, sendProblem, sendText } from "../server/responses.js";
+import { guarded, sendProblem, sendText } from "../server/responses.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
+import type { DataRoute, HttpCall } from "./data-route.js";
+import { jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
 import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
 
 const US_PER_MS = 1000;
 
-/** Answers a transaction, now or later. False if the request has another path. */
-export function handleTransaction(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
-  if (splitTarget(request.url as string).path !== TRANSACTION_PATH) return false;
-  const problem = begin(edge, request, response);
-  if (problem !== undefined) refuse(edge, request, response, problem);
-  return true;
-}
+export const TRANSACT: DataRoute<true> = {
+  method: "POST",
+  name: "transact",
+  summary: "Writes several keys of agreed buckets, all or none, or reads several at one moment.",
+  headers: [
+    headerParameter(
+      "Idempotency-Key",
+      "Names the transaction, so that a retry counts once and learns the outcome, at any node.",
+    ),
+    BEGAN_PARAMETER,
+    CALL_PARAMETER,
+  ],
+  body: (limits) => ({
+    description: `At most ${limits.batchBytesMax} bytes.`,
+    types: { [JSON_TYPE]: transactionSchema(limits) },
+  }),
+  answers: {
+    200: jsonAnswer("The new version of each write, or the value of each read.", TRANSACTION),
+    412: {
+      description: "precondition-failed: A condition does not hold. fenced: A higher fencing token was here before.",
+      types: { [PROBLEM_TYPE]: TRANSACTION_REFUSAL },
+    },
+  },
+  problems: [...WRITE_PROBLEMS, "type-mismatch", "too-large", "unsupported-media-type"],
+  begin,
+};
 
-/** Begins the request, or returns why it is refused. */
-function begin(edge: HttpEdge, request: HttpRequest, response: HttpResponse): Problem | undefined {
-  const { headers, method, url } = request;
-  if (method !== "POST") return methodNotAllowed(method, "POST");
+function begin(call: HttpCall<true>): Problem | undefined {
+  const { edge, request, response } = call;
+  const { headers, url } = request;
   if (url !== TRANSACTION_PATH)
     return badRequest("a transaction takes no query parameters; its options are fields of its body");
   const idKey = idKeyOf(headers);
@@ -61,7 +85,7 @@ function begin(edge: HttpEdge, request: HttpRequest, response: HttpResponse): Pr
   return (
     headerRefusal(headers) ??
     withBody(
-      { edge, request, response },
+      call,
       { what: "a transaction", bytesMax: edge.limits.batchBytesMax },
       (body) => enterItems(edge, request, parseTransaction(edge, body, idKey)),
       (parsed, bodyBytes) => run(edge, response, withFields(parsed, { beganMs, caller }), bodyBytes),
@@ -122,7 +146,7 @@ function run(edge: HttpEdge, response: HttpResponse, transaction: ParsedTransact
     end(outcome);
     if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
     const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
-    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results }));
+    sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results } satisfies TransactionAnswer));
   });
   const checkedAtStep = edge.node.step;
   keepExpiries(edge, transaction, answer, (kept, leftMs) =>
@@ -142,13 +166,13 @@ function sendValues(
     const detail = `the values have ${bytes} bytes; the limit is ${batchAnswerBytesMax} (batchAnswerBytesMax), so read fewer keys`;
     return sendProblem(edge, response, limitProblem("too-large", detail, { batchAnswerBytesMax }));
   }
-  const results = views.map((view, index) => {
-    const [content] = view.contents;
-    if (content === undefined) return { status: 404, code: "not-found" };
-    const context = contextText(reads[index] as TransactionKey, view.context);
-    return { status: 200, ...siblingOf(content), context, fence: highestTimeUs(view.context) };
-  });
-  sendText(edge, response, 200, JSON_TYPE, answerText({ results }, values));
+  const results = views.map(
+    (view, index): ItemAnswer =>
+      view.contents.length === 0
+        ? { status: 404, code: "not-found" }
+        : { status: 200, ...storedJson(reads[index] as TransactionKey, view, true) },
+  );
+  sendText(edge, response, 200, JSON_TYPE, answerText({ results } satisfies TransactionAnswer, values));
 }
 
 function sendFailure(
@@ -163,6 +187,6 @@ function sendFailure(
   if (problem.status !== 412) return sendProblem(edge, response, problem);
   const failed = items.map(({ list, index, detail }) => ({ list, index, detail }));
   const remembered = id !== undefined && !isFirst && writes.length > 0;
-  const body = JSON.stringify({ ...JSON.parse(problem.toJson()), failed, remembered });
-  sendText(edge, response, problem.status, "application/problem+json", body, turnHeader(failure));
+  const body = JSON.stringify({ ...problem.answer, failed, remembered } satisfies TransactionRefusalAnswer);
+  sendText(edge, response, problem.status, PROBLEM_TYPE, body, turnHeader(failure));
 }

@@ -5,12 +5,26 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { performance } from "node:perf_hooks";
 import type { Address } from "../../../api/address.js";
+import { CHANGED } from "../../../api/answers.js";
+import { opSchema } from "../../../api/bodies.js";
+import {
+  BEGAN_PARAMETER,
+  CALL_PARAMETER,
+  CONTEXT_PARAMETER,
+  DELETE_PARAMETERS,
+  ID_PARAMETER,
+  IF_ABSENT_PARAMETER,
+  IF_MATCH_PARAMETER,
+} from "../../../api/headers.js";
+import type { KeyQuery } from "../../../api/parameters.js";
 import { badRequest, Problem } from "../../../api/problem.js";
-import { type KeyQuery, parseQuery } from "../../../api/query.js";
+import { parseQuery } from "../../../api/query.js";
+import { UNKNOWN_TYPE } from "../../../api/value-json.js";
 import type { WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
 import { changeIdOf } from "../../../core/coordinator/update.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Op } from "../../../core/crdt/operation.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
 import { tableWriteRefusal } from "../../edge/table-buckets.js";
 import { clockHeader } from "../clock-header.js";
 import { keepExpiries, keepRefusal } from "../expiry.js";
@@ -29,7 +43,6 @@ import {
   catchRefusal,
   changedBody,
   isPostKind,
-  JSON_TYPE,
   opOf,
   type PostKind,
   parsedJson,
@@ -41,16 +54,40 @@ import {
 import { conditionalWriteRefusal, conditionOf } from "../preconditions.js";
 import { rememberingParser } from "../repeated-query.js";
 import { bodyEncodingRefusal, hasBody, saysNothing, UNWANTED_BODY, withBody } from "../server/body.js";
-import type { HttpCall, HttpResponse } from "../server/http-call.js";
+import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, sendTogether } from "../server/responses.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
+import type { DataRoute, HttpCall } from "./data-route.js";
+import { BYTES_SCHEMA, CONDITION_PROBLEMS, keyAnswer, WRITE_PROBLEMS } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
+
+export const PUT_VALUE: DataRoute = {
+  method: "PUT",
+  name: "putValue",
+  summary: "Stores a value.",
+  query: "put",
+  headers: [CONTEXT_PARAMETER, ID_PARAMETER, BEGAN_PARAMETER, IF_ABSENT_PARAMETER, IF_MATCH_PARAMETER, CALL_PARAMETER],
+  body: ({ valueBytesMax }) => ({
+    description: `JSON or any other bytes, at most ${valueBytesMax}. Its Content-Type is stored with it.`,
+    // Generated clients send the first type of this list, and indexes find only JSON.
+    types: { [JSON_TYPE]: { description: "Any JSON value." }, [UNKNOWN_TYPE]: BYTES_SCHEMA, "*/*": BYTES_SCHEMA },
+  }),
+  answers: { 204: keyAnswer("Stored by as many replicas as the consistency level requires.") },
+  problems: [
+    ...WRITE_PROBLEMS,
+    ...CONDITION_PROBLEMS,
+    "type-mismatch",
+    "too-many-siblings",
+    "too-large",
+    "unsupported-media-type",
+  ],
+  begin: put,
+};
 
 const parsePutQuery = rememberingParser("put");
 
-/** Begins the request, or returns why it is refused. */
-export function put(call: HttpCall): Problem | undefined {
+function put(call: HttpCall): Problem | undefined {
   const { edge, request, address, queryText } = call;
   const { headers } = request;
   const bucket = edge.bucket(address.bucket);
@@ -76,11 +113,35 @@ export function put(call: HttpCall): Problem | undefined {
   );
 }
 
+export const CHANGE_VALUE: DataRoute = {
+  method: "POST",
+  name: "changeValue",
+  summary: "Changes a counter, a set or a map.",
+  query: "post",
+  headers: [CONTEXT_PARAMETER, ID_PARAMETER],
+  body: (limits) => ({
+    description: `At most ${limits.valueBytesMax} bytes. A set removes what the context covers, or without one what is there.`,
+    types: { [JSON_TYPE]: opSchema(limits) },
+  }),
+  answers: {
+    200: keyAnswer("The new value, and the context.", { [JSON_TYPE]: CHANGED }),
+    204: keyAnswer("The change is made, and the request has asked for a minimal answer."),
+  },
+  problems: [
+    ...WRITE_PROBLEMS,
+    "type-mismatch",
+    "out-of-range",
+    "outdated-context",
+    "too-large",
+    "unsupported-media-type",
+  ],
+  begin: post,
+};
+
 /** The header `Prefer: return=minimal` (RFC 7240). Nodes of earlier releases ignore it, and refuse the parameter `return`. */
 const PREFERS_MINIMAL = /(^|,)\s*return\s*=\s*"?minimal"?\s*($|[,;])/i;
 
-/** Begins the request, or returns why it is refused. */
-export function post(call: HttpCall): Problem | undefined {
+function post(call: HttpCall): Problem | undefined {
   const { edge, request, address, queryText } = call;
   const { headers } = request;
   const bucket = edge.bucket(address.bucket);
@@ -102,8 +163,22 @@ export function post(call: HttpCall): Problem | undefined {
   );
 }
 
-/** Begins the request, or returns why it is refused. */
-export function remove(call: HttpCall): Problem | undefined {
+export const DELETE_VALUE: DataRoute = {
+  method: "DELETE",
+  name: "deleteValue",
+  summary: "Deletes a value.",
+  query: "delete",
+  headers: [...DELETE_PARAMETERS, ID_PARAMETER, BEGAN_PARAMETER, IF_MATCH_PARAMETER],
+  answers: {
+    204: keyAnswer(
+      "Deleted by as many replicas as the consistency level requires: what the context covers, or without one what is there.",
+    ),
+  },
+  problems: [...WRITE_PROBLEMS, ...CONDITION_PROBLEMS, "type-mismatch", "outdated-context"],
+  begin: remove,
+};
+
+function remove(call: HttpCall): Problem | undefined {
   const { edge, request, address, queryText } = call;
   const bucket = edge.bucket(address.bucket);
   const query = tableWriteRefusal(bucket) ?? parseQuery("delete", queryText, bucket, edge.limits);

@@ -6,7 +6,7 @@ import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { asBuffer, NO_BYTES } from "../../../util/bytes.js";
 import { FramedRequest } from "./framed-call.js";
-import type { HttpCall, HttpRequest, HttpResponse } from "./http-call.js";
+import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { HttpEdge } from "./http-edge.js";
 import { fail, refuse, sendProblem } from "./responses.js";
 
@@ -41,7 +41,11 @@ export function saysNothing(body: Uint8Array): boolean {
  * its end. Returns a problem if the node has no room for the request.
  */
 export function withBody<Parsed>(
-  { edge, request, response }: Pick<HttpCall, "edge" | "request" | "response">,
+  {
+    edge,
+    request,
+    response,
+  }: { readonly edge: HttpEdge; readonly request: HttpRequest; readonly response: HttpResponse },
   limit: BodyLimit,
   parse: (body: Uint8Array) => Parsed | Problem,
   run: (parsed: Parsed, bodyBytes: number) => void,

@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { badRequest, methodNotAllowed, overloaded, Problem } from "../../../api/problem.js";
 import { asBuffer } from "../../../util/bytes.js";
-import { KEY_METHODS } from "../routes/keys.js";
+import { KEY_PATH, methodsOf } from "../routes/data.js";
 import type { HttpEdge } from "./http-edge.js";
 import { refuse } from "./responses.js";
 
@@ -35,7 +35,7 @@ export function dueAnswer(socket: Socket): ServerResponse | undefined {
 
 /** The server's listener for `connect`. This is not a proxy. */
 export function onConnectMethod(edge: HttpEdge, socket: Socket): void {
-  refuseRaw(edge, socket, methodNotAllowed("CONNECT", KEY_METHODS));
+  refuseRaw(edge, socket, methodNotAllowed("CONNECT", methodsOf(KEY_PATH)));
 }
 
 function problemOfParse(error: ParseError, headerBytesMax: number): Problem {

@@ -9,13 +9,13 @@
 import type { IncomingMessage } from "node:http";
 import { hasKeysInBody } from "../../../api/address.js";
 import type { Problem } from "../../../api/problem.js";
+import { PROBLEM_TYPE } from "../../../api/problem.js";
 import { BODY_BYTES_MAX, type ErrorAnswer, errorAnswer, isDynamoRequest, wireErrorOf } from "../../dynamodb/wire.js";
 import { outputOf } from "./answer-batch.js";
 import { FramedAnswer, FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { HttpEdge } from "./http-edge.js";
 
-const PROBLEM_TYPE = "application/problem+json";
 const FIRST_STEP = 1;
 
 /** Sends an answer. `headers` are names and values in turn, with Content-Length if there is a body. */

@@ -2,7 +2,7 @@
  * The HTTP server of a node.
  *
  * A request passes pipelining (client-connection.ts), the edge's control of access and admission, and the browser
- * guard (browser-guard.ts). Then one of `HANDLERS` answers it, or Express if it is not about data (admin-app.ts).
+ * guard (browser-guard.ts). Then a route for data answers it (routes/data.ts), or Express if it is not about data (admin-app.ts).
  *
  * Every wait and every amount has a limit: connections, header bytes, the time a request may take to arrive, and the
  * time that a stopping node waits.
@@ -26,16 +26,10 @@ import { Survey } from "../../survey/survey.js";
 import type { Certificate } from "../../system/certificate.js";
 import { Listener } from "../../system/listener.js";
 import { accessRefusal } from "../access-rules.js";
-import { handleBatch } from "../routes/batch.js";
-import { handleChanges } from "../routes/changes.js";
 import { dashboardFile, sendDashboardFile } from "../routes/dashboard.js";
+import { serveData } from "../routes/data.js";
 import { Events } from "../routes/events.js";
-import { handleFind } from "../routes/find.js";
-import { handleKey } from "../routes/keys.js";
-import { handleList } from "../routes/list.js";
-import { handleRange } from "../routes/range.js";
 import { Subscriptions } from "../routes/subscriptions.js";
-import { handleTransaction } from "../routes/transaction.js";
 import { createAdmin } from "./admin-app.js";
 import { AdminPort } from "./admin-port.js";
 import { BrowserGuard } from "./browser-guard.js";
@@ -75,9 +69,6 @@ export interface HttpServer {
   /** Takes no new requests, finishes those under way, and ends those that take longer than drainMsMax. */
   drain(onDrained: () => void): void;
 }
-
-/** The handlers of data, in the order of their use. Express would cost a batch more than its parsing does. */
-const HANDLERS = [handleKey, handleBatch, handleTransaction, handleRange, handleFind, handleList, handleChanges];
 
 const NOT_IN_FRAMES = new Problem("not-found", "requests in frames are for data only: send this one over HTTP");
 
@@ -172,7 +163,7 @@ export function createHttpServer(options: HttpServerOptions): HttpServer {
   };
 }
 
-/** Gives a request to the handler of its kind of data, or else to `serveRest`, which has all other routes. */
+/** Gives a request to its route for data, or else to `serveRest`, which has all other routes. */
 function dispatch(
   edge: HttpEdge,
   request: HttpRequest,
@@ -180,7 +171,7 @@ function dispatch(
   serveRest: (request: IncomingMessage, response: ServerResponse) => void,
 ): void {
   try {
-    if (HANDLERS.some((handle) => handle(edge, request, response))) return;
+    if (serveData(edge, request, response)) return;
   } catch (thrown) {
     return fail(edge, response, thrown);
   }

@@ -1,0 +1,87 @@
+/**
+ * The headers of requests for data and of their answers, as /openapi.json describes them.
+ */
+import type { Json } from "./json-schemas.js";
+
+export function headerParameter(name: string, description: string): Json {
+  return { name, in: "header", description, schema: { type: "string" } };
+}
+
+export const CONTEXT_PARAMETER = headerParameter(
+  "Murmur-Context",
+  "The context of the last read of this key. The write supersedes what was read.",
+);
+
+/** The header `Murmur-Delete`. In a batch, it applies to all deletes. */
+export const DELETE_OPTION = {
+  ...headerParameter(
+    "Murmur-Delete",
+    "latest: delete the present value, even if it was not read. The context then says only which writes the delete comes after.",
+  ),
+  schema: { type: "string", enum: ["latest"] },
+};
+
+export const DELETE_PARAMETERS = [
+  headerParameter(
+    "Murmur-Context",
+    "The context of the last read of this key. The delete removes what was read, and no newer write.",
+  ),
+  DELETE_OPTION,
+];
+
+export const ID_PARAMETER = headerParameter(
+  "Idempotency-Key",
+  "An idempotency key that the client chooses for this write of this key, so that a retry counts once, at any node.",
+);
+
+export const CALL_PARAMETER = headerParameter(
+  "Murmur-Call",
+  "For a call that reads and writes again after a 412: its name, the milliseconds since its first write, and those of its last read and computation, with spaces between them. Such calls take turns, and a 412 has `Murmur-Turn: now` or `later`.",
+);
+
+/** The header `Murmur-Began`, with which a write of a register may be repeated. */
+export const BEGAN_PARAMETER = headerParameter(
+  "Murmur-Began",
+  "When the client began this write, in microseconds since 1970, by the `clockMs` of `/v1/cluster`. All attempts send the same.",
+);
+
+export const IF_ABSENT_PARAMETER = headerParameter(
+  "If-None-Match",
+  "*: only if the key has no value. Only for buckets with writes: agreed.",
+);
+
+export const IF_MATCH_PARAMETER = headerParameter(
+  "If-Match",
+  "ETags: only if one of them is that of the value. Only for buckets with writes: agreed.",
+);
+
+export const ANSWER_HEADERS = {
+  "Murmur-Context": { description: "The causal context, opaque.", schema: { type: "string" } },
+  ETag: {
+    description: "A hash of the context. It names the version in a bucket with writes: agreed.",
+    schema: { type: "string" },
+  },
+  "Murmur-Expires": {
+    description: "When the value that was read expires, or the last of its siblings.",
+    schema: { type: "string", format: "date-time" },
+  },
+  "Murmur-Fence": {
+    description:
+      "The fencing token of this version, which rises with each change. Only in buckets with writes: agreed.",
+    schema: { type: "integer" },
+  },
+  "Murmur-Clock": {
+    description: "The node's time in milliseconds since 1970, if the `Murmur-Began` of a write does not fit it.",
+    schema: { type: "integer" },
+  },
+  "Murmur-Step": {
+    description:
+      "The `step` of `/v1/cluster`, which rises when members change or a bucket is made. Left out while it is 1.",
+    schema: { type: "integer" },
+  },
+  "Server-Timing": {
+    description:
+      "One entry for each replica that was asked. `start` is when, if not at once, and `dur` how long it took, in milliseconds.",
+    schema: { type: "string" },
+  },
+};

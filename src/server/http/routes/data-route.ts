@@ -1,0 +1,89 @@
+/**
+ * The declaration of a route for data, which stands beside its handler. Its description in /openapi.json and the answer
+ * 405 to other methods follow from it. data.ts gives each route its path.
+ */
+
+import type { ZodType } from "zod";
+import type { Address } from "../../../api/address.js";
+import type { Json } from "../../../api/json-schemas.js";
+import type { Problem, ProblemCode } from "../../../api/problem.js";
+import type { Operation } from "../../../api/query.js";
+import type { Limits } from "../../../core/config/limits.js";
+import { JSON_TYPE } from "../../../util/json-value.js";
+import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import type { HttpEdge } from "../server/http-edge.js";
+
+/** One request for data, with all that its route needs. */
+export interface HttpCall<Place = Address> {
+  readonly edge: HttpEdge;
+  readonly request: HttpRequest;
+  readonly response: HttpResponse;
+  /** What the path names, such as a bucket and a key. */
+  readonly address: Place;
+  /** The part of the path behind its `?`. */
+  readonly queryText: string;
+  /** The step of the topology when the head of the request was checked: see `Checked`. */
+  readonly checkedAtStep: number;
+}
+
+/** The schemas of a body, by its content types. */
+export type BodyTypes = Readonly<Record<string, ZodType | Json>>;
+
+export interface DataAnswer {
+  readonly description: string;
+  readonly types?: BodyTypes | undefined;
+  /** Whether it has the headers of an answer about one key, such as its context. */
+  readonly hasKeyHeaders?: true;
+}
+
+export interface DataRoute<Place = Address> {
+  /** A route for GET answers HEAD too. */
+  readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
+  /** The name of the operation in generated clients. */
+  readonly name: string;
+  readonly summary: string;
+  /** The operation in api/query.ts whose parameters it takes. */
+  readonly query?: Operation;
+  readonly headers?: readonly Json[];
+  body?(limits: Limits): { readonly description: string; readonly types: BodyTypes };
+  /** The answers by their status, beside those of `problems`. */
+  readonly answers: Readonly<Record<number, DataAnswer>>;
+  readonly problems: readonly ProblemCode[];
+  /** Begins the request, or returns why it is refused. */
+  begin(call: HttpCall<Place>): Problem | undefined;
+}
+
+export function jsonAnswer(description: string, schema: ZodType): DataAnswer {
+  return { description, types: { [JSON_TYPE]: schema } };
+}
+
+export function keyAnswer(description: string, types?: BodyTypes): DataAnswer {
+  return { description, types, hasKeyHeaders: true };
+}
+
+export const BYTES_SCHEMA: Json = { type: "string", format: "binary" };
+
+/** The failures of all requests for data. */
+export const DATA_PROBLEMS: readonly ProblemCode[] = [
+  "bad-request",
+  "unknown-host",
+  "bucket-dropped",
+  "unavailable",
+  "failed",
+  "data-lost",
+  "overloaded",
+  "draining",
+  "clock-skew",
+  "timeout",
+];
+
+export const CONDITION_PROBLEMS: readonly ProblemCode[] = ["precondition-failed", "fenced"];
+
+export const WRITE_PROBLEMS: readonly ProblemCode[] = [
+  ...DATA_PROBLEMS,
+  "forbidden",
+  "id-reused",
+  "too-many-ids",
+  "not-built",
+  "disk-full",
+];
