@@ -16,7 +16,7 @@ import * as client from "../src/client/client.js";
 import { DEFAULT_LIMITS } from "../src/core/config/limits.js";
 import * as index from "../src/index.js";
 import { clusterShape } from "../src/server/cluster-file/schema.js";
-import { openApi } from "../src/server/http/openapi/openapi.js";
+import { openApi } from "../src/server/http/openapi.js";
 import { METRICS } from "../src/server/system/metrics.js";
 import * as testing from "../src/testing/start-cluster.js";
 

@@ -3,7 +3,7 @@
 import { PROBLEMS } from "../../src/api/problem.js";
 import { DEFAULT_LIMITS } from "../../src/core/config/limits.js";
 import { permissionFor } from "../../src/server/http/access-rules.js";
-import { openApi } from "../../src/server/http/openapi/openapi.js";
+import { openApi } from "../../src/server/http/openapi.js";
 import { codeList, commentsIn, tableOf } from "./markdown.js";
 
 interface Operation {

@@ -7,7 +7,7 @@ import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import type { Context } from "../../../src/core/crdt/causal-context.js";
 import { orderedToken } from "../../../src/core/replica/rows.js";
 import { listingCursor } from "../../../src/server/http/feed/listing.js";
-import { openApi } from "../../../src/server/http/openapi/openapi.js";
+import { openApi } from "../../../src/server/http/openapi.js";
 import { postKindOf } from "../../../src/server/http/operations.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";

@@ -13,7 +13,7 @@ import { badRequest, methodNotAllowed, NO_SUCH_PATH, Problem } from "../../../ap
 import { afterNextPoll } from "../../edge/admission.js";
 import { watchCaller } from "../../edge/caller-watch.js";
 import { permissionFor } from "../access-rules.js";
-import { openApi } from "../openapi/openapi.js";
+import { openApi } from "../openapi.js";
 import { ROUTES } from "../routes/admin.js";
 import { ANSWERED, patternOf, queryOf, type Route, type RouteCall, type Services, subjectOf } from "../routes/route.js";
 import { hasBody, readBody, saysNothing, UNWANTED_BODY } from "./body.js";
