@@ -390,7 +390,7 @@ interface HedgesHost {
  * one is asked too, and the first answer counts.
  *
  * There is one spare for each missing answer, within a budget. While this node's own event loop lags, hedging waits: the
- * answers may lie unread in its sockets.
+ * answers may lie unread in its sockets. It waits for a few times the lag at most, or a slow machine would never hedge.
  *
  * The two requests are tied: when the read has its answer, the one that is still open is cancelled. A replica that finds
  * it in its queue does not do the work (rpc.ts). So it costs little to ask the spare early.
@@ -449,11 +449,13 @@ class Hedges {
     this.calls.after(delayMs, () => {
       if (this.calls.hasAnswered(node)) return;
       const isLagging = clock.nowMs() - dueMs > delayMs;
-      if (isLagging && !this.wasPostponed) this.count("postponed");
-      this.wasPostponed ||= isLagging;
-      if (isLagging) this.wait(node, delayMs);
-      // The budget may have tokens later. The wait doubles, so there are few tries until the deadline.
-      else if (!this.send(node)) this.wait(node, 2 * delayMs);
+      if (isLagging && !this.wasPostponed) {
+        this.count("postponed");
+        this.wasPostponed = true;
+        this.wait(node, delayMs);
+      }
+      // The wait doubles, so there are few tries for a token, and a lag that lasts is soon shorter than the wait.
+      else if (isLagging || !this.send(node)) this.wait(node, 2 * delayMs);
     });
   }
 

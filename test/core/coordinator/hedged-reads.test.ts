@@ -221,6 +221,25 @@ test("hedging waits while the node's own event loop lags, because the answers ma
   assert.deepEqual([hedgesOf(cluster, "sent"), hedgesOf(cluster, "postponed")], [before, 1]);
 });
 
+test("a node whose event loop lags all the time still hedges, after a few times its lag", () => {
+  const cluster = clusterOf();
+  load(cluster, { reads: 200, everyMs: 1, hedge: hedgeOf("2ms") });
+  const [, stalled] = nodesAsked(cluster) as [string, string];
+  cluster.network.pause(stalled);
+  let outcome: ReadOutcome | undefined;
+  cluster.member("n1").read(requestOf("ada", hedgeOf("2ms")), (result) => {
+    outcome = result;
+  });
+  // Each pass of the event loop takes 10 ms, and timers run at its end.
+  for (let pass = 0; pass < 5; pass++) {
+    cluster.nodeClock("n1").pause();
+    cluster.run(10);
+    cluster.nodeClock("n1").resume();
+    cluster.run(0);
+  }
+  assert.equal(outcome?.ok, true);
+});
+
 test("a replica that was asleep finds the late requests cancelled, and refuses them without a read", () => {
   const cluster = clusterOf();
   load(cluster, { reads: 200, everyMs: 1, hedge: hedgeOf("2ms") });
