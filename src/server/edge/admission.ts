@@ -29,6 +29,8 @@ export const PENDING_LEAST = 64;
 const SHARE: Readonly<Record<RequestKind, number>> = { write: 1, read: 0.8, many: 0.5 };
 /** An event loop that works for at least this share of its time is busy. */
 const BUSY_SHARE = 0.9;
+/** A node is overloaded after so many slow windows in a row. Fewer may be a pause, and the burst that follows it. */
+const SLOW_WINDOWS_MIN = 3;
 /** After an overloaded window, the limit is at most this share of the requests that were pending. */
 const DECREASE = 0.9;
 /** After any other window, the limit grows by this factor. */
@@ -48,6 +50,9 @@ export class Admission {
   private accepted = 0;
   /** The limit of pending requests. */
   private pendingMax = Number.POSITIVE_INFINITY;
+  /** How many of the last windows in a row were slow. */
+  private slowWindows = 0;
+  private hasRefused = false;
   // Sums of the current window.
   private beats = 0;
   private lengthMs = 0;
@@ -69,6 +74,7 @@ export class Admission {
   enter(work: RequestKind): boolean {
     const isAdmitted = this.working < SHARE[work] * this.pendingMax;
     if (isAdmitted) this.accepted++;
+    else this.hasRefused = true;
     return isAdmitted;
   }
 
@@ -98,9 +104,13 @@ export class Admission {
     const { admissionWaitMs } = this.limits;
     const isBusy = this.busyMs >= BUSY_SHARE * this.lengthMs;
     const waitMs = this.finished === 0 ? Number.POSITIVE_INFINITY : this.pendingMs / this.finished;
-    if (!isBusy || waitMs <= admissionWaitMs) this.pendingMax = this.pendingMax * INCREASE + 1;
+    this.slowWindows = isBusy && waitMs > admissionWaitMs ? this.slowWindows + 1 : 0;
+    // While the node refuses requests, the overload is known, and one slow window says that the limit is too high.
+    const isOverloaded = this.slowWindows >= (this.hasRefused ? 1 : SLOW_WINDOWS_MIN);
+    if (!isOverloaded) this.pendingMax = this.pendingMax * INCREASE + 1;
     else this.pendingMax = (this.pendingMs / this.lengthMs) * Math.min(DECREASE, admissionWaitMs / waitMs);
     this.pendingMax = Math.max(PENDING_LEAST, this.pendingMax);
+    this.hasRefused = false;
     this.beats = 0;
     this.lengthMs = 0;
     this.busyMs = 0;

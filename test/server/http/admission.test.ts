@@ -77,6 +77,15 @@ describe("admission control", () => {
     assert.equal(node.run(500, { read: 10 }, 0.5).read, 5000);
   });
 
+  test("accepts everything after a pause in the middle of its work, and the burst that follows it", () => {
+    const node = new Served(20);
+    node.run(100, { read: 10 }, 0.5);
+    for (let request = 0; request < 20; request++) node.admission.enter("read");
+    node.admission.beat(1000, 1);
+    assert.equal(node.run(4, { read: 10 }).read + node.run(1, { read: 150 }).read, 190);
+    assert.equal(node.run(100, { read: 10 }).read, 1000);
+  });
+
   test("accepts more while few requests are pending, however long they take", () => {
     const node = new Served(0);
     node.run(500, { write: 10 });
