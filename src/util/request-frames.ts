@@ -120,6 +120,17 @@ export function decodeRequest(payload: Uint8Array): RequestMessage | undefined {
   return { id: wordAt(bytes, 0), method, path, headers, body: reader.rest() };
 }
 
+/** The ids of the requests that these messages cancel. Undefined if there is none, which is the usual case. */
+export function cancelledIn(payloads: readonly Uint8Array[]): Set<number> | undefined {
+  let ids: Set<number> | undefined;
+  for (const payload of payloads) {
+    if (METHODS[payload[4] as number] !== CANCEL) continue;
+    ids ??= new Set();
+    ids.add(wordAt(payload, 0));
+  }
+  return ids;
+}
+
 /** Decodes an answer, or returns undefined if the bytes are malformed. The body is a view of `payload`. */
 export function decodeAnswer(payload: Uint8Array): AnswerMessage | undefined {
   const bytes = asBuffer(payload);

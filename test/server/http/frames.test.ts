@@ -123,12 +123,26 @@ test("a cancelled request gets no answer, and the others do", async () => {
   edge.store.held = [];
   const first = framed.send("GET", ADA);
   const second = framed.send("GET", ADA);
+  await eventually(() => edge.store.held?.length === 2);
   framed.send(CANCEL, "", [], NO_BODY, first);
   const third = framed.send("GET", "/v1/nothing");
   await framed.answerTo(third);
   release(edge);
   await framed.answerTo(second);
   assert.ok(!framed.answers.some(({ id }) => id === first));
+  framed.socket.destroy();
+});
+
+test("a read that arrives together with its cancellation is not done, and its id can be used again", async () => {
+  const framed = await connect(edge.server.port);
+  const { length } = edge.store.reads;
+  framed.socket.cork();
+  const id = framed.send("GET", ADA);
+  framed.send(CANCEL, "", [], NO_BODY, id);
+  framed.send("GET", ADA, [], NO_BODY, id);
+  framed.socket.uncork();
+  await framed.answerTo(id);
+  assert.equal(edge.store.reads.length, length + 1);
   framed.socket.destroy();
 });
 

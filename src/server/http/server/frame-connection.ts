@@ -11,6 +11,7 @@ import { NO_BYTES } from "../../../util/bytes.js";
 import { FrameParser, writeFrames } from "../../../util/frames.js";
 import {
   CANCEL,
+  cancelledIn,
   decodeRequest,
   encodeAnswer,
   FRAMES_PATH,
@@ -122,8 +123,9 @@ class FrameConnection {
   /** Takes the messages that have arrived, as long as there is room for answers. Meanwhile no more are read. */
   private takeWaiting(): void {
     const { waiting, socket } = this;
+    const cancelled = cancelledIn(waiting);
     let taken = 0;
-    while (taken < waiting.length && !this.isFull) this.onPayload(waiting[taken++] as Uint8Array);
+    while (taken < waiting.length && !this.isFull) this.onPayload(waiting[taken++] as Uint8Array, cancelled);
     waiting.splice(0, taken);
     if (waiting.length > 0) socket.pause();
     else if (socket.isPaused()) socket.resume();
@@ -159,15 +161,21 @@ class FrameConnection {
     if (payload !== undefined) this.send(payload);
   }
 
-  private onPayload(payload: Uint8Array): void {
+  private onPayload(payload: Uint8Array, cancelled: Set<number> | undefined): void {
     // What comes after the end of the connection could get no answer, so it is not done.
     if (!this.socket.writable) return;
     const message = decodeRequest(payload);
     if (message === undefined || message.id === 0) return void this.socket.destroy();
     const { id, method } = message;
     const known = this.answers.get(id);
-    if (method === CANCEL) return known?.destroy();
+    if (method === CANCEL) {
+      // A later request may have the same id.
+      cancelled?.delete(id);
+      return known?.destroy();
+    }
     if (known !== undefined) return void this.socket.destroy();
+    // A node that was stalled or is behind finds a read and its cancellation together, and saves the work.
+    if (method === "GET" && cancelled?.has(id)) return;
     const answer = new FramedAnswer(this, id, method !== "HEAD");
     this.answers.set(id, answer);
     // The client did not know yet that this node stops. It learns that nothing was done.
