@@ -15,13 +15,14 @@ import type { ClientWorld } from "./world.js";
 
 interface Candidate {
   health(nowMs: number): Health;
+  isAnswering(nowMs: number): boolean;
   /** Unanswered calls that are not about a single key: batches, pages of keys. */
   readonly callsPending: number;
 }
 
 /**
- * The best node for a request: a healthy owner of the key, which needs no further hop; else any healthy node, which can
- * coordinate as well; else the least bad one. Undefined if all are in `tried`.
+ * The best node for a request: a healthy owner of the key, which needs no further hop; else an owner that only has a queue;
+ * else any healthy node, which can coordinate as well; else the least bad one. Undefined if all are in `tried`.
  *
  * `owners` are in preference order. `others` are taken in turn from `start` on, the one with the fewest pending calls
  * first: strictly in turn, all calls would soon wait for a node that does not answer.
@@ -36,7 +37,7 @@ export function choose<Node extends Candidate>(
   let best: Node | undefined;
   let bestCost = Number.POSITIVE_INFINITY;
   for (const node of owners) {
-    const cost = tried.includes(node) ? Number.POSITIVE_INFINITY : 2 * node.health(nowMs);
+    const cost = tried.includes(node) ? Number.POSITIVE_INFINITY : ownerCost(node, nowMs);
     if (cost === 0) return node;
     if (cost < bestCost) {
       best = node;
@@ -57,18 +58,24 @@ export function choose<Node extends Candidate>(
   return best;
 }
 
+/** Another node would have to ask the same busy owners, and the further hop would add to the load that makes them late. */
+function ownerCost(owner: Candidate, nowMs: number): number {
+  const health = owner.health(nowMs);
+  return health === HEALTH.overdue && owner.isAnswering(nowMs) ? 0.5 : 2 * health;
+}
+
 /**
  * A read is hedged at the latest after this many times the median of all nodes' 90th percentiles. A node's own 99th
  * percentile is not enough: if it stalls often, that is as long as the stall.
  */
 const MEDIAN_FACTOR = 3;
 /**
- * A node that answers nothing for this many times the median latency, while others answer quickly, counts as stalled.
+ * A node that answers nothing for this many times the recent median latency, while others answer quickly, counts as stalled.
  * High percentiles would not do for that: a slow start or one pause of the machine raises them for a minute.
  */
 const STALL_FACTOR = 4;
-/** An answer is quick if it takes at most this many times the median latency. */
-const QUICK_FACTOR = 1.5;
+/** Beside the silence of a node, the answer of another one is quick if it takes at most this share of that time. */
+const QUICK_SHARE = 3 / 8;
 const MEDIAN_LIFE_MS = 50;
 
 export class KnownNodes {
@@ -186,8 +193,9 @@ export class KnownNodes {
   /** A healthy node that was not tried yet; undefined when there is none. */
   untriedNode(owners: readonly Endpoint[], tried: readonly Endpoint[]): Endpoint | undefined {
     const nowMs = this.world.nowMs();
-    const found = choose(owners, this.all, this.turn, tried, nowMs);
-    return found?.health(nowMs) === HEALTH.ready ? found : undefined;
+    const isReady = (node: Endpoint) => node.health(nowMs) === HEALTH.ready;
+    const found = choose(owners.filter(isReady), this.all, this.turn, tried, nowMs);
+    return found !== undefined && isReady(found) ? found : undefined;
   }
 
   /** An owner that was not tried yet and that answers, even if only with refusals. */
@@ -210,9 +218,12 @@ export class KnownNodes {
     return Math.max(this.limits.hedgeMsMin, STALL_FACTOR * this.p50Ms);
   }
 
-  /** Whether a node has answered a request from after that time, and about as quickly as usual. */
-  isAnyQuickSince(timeMs: number): boolean {
-    const quickMs = Math.max(this.limits.hedgeMsMin / 2, QUICK_FACTOR * this.p50Ms);
+  /**
+   * Whether a node has answered a request from after that time, and quickly beside all the time that has passed. The usual
+   * latency would be no measure: while the machine is busy, no answer is as quick as usual, and a node can still stall.
+   */
+  isAnyQuickSince(timeMs: number, nowMs: number): boolean {
+    const quickMs = Math.max(this.limits.hedgeMsMin / 2, QUICK_SHARE * (nowMs - timeMs));
     return this.all.some(
       ({ answeredAtMs, lastLatencyMs }) => lastLatencyMs <= quickMs && answeredAtMs - lastLatencyMs > timeMs,
     );
@@ -220,7 +231,7 @@ export class KnownNodes {
 
   private estimate(nowMs: number): void {
     if (nowMs < this.medianUntilMs) return;
-    this.p50Ms = medianOf(this.all.flatMap((each) => each.medianMs ?? []));
+    this.p50Ms = medianOf(this.all.flatMap((each) => each.recentMedianMs ?? []));
     this.p90Ms = medianOf(this.all.flatMap((each) => each.p90Ms ?? []));
     this.medianUntilMs = nowMs + MEDIAN_LIFE_MS;
   }

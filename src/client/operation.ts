@@ -63,8 +63,8 @@ export function begin(parts: ClientParts, call: Call, { timeoutMs, signal, turn 
 /**
  * One operation. It ends exactly once, at its deadline at the latest.
  *
- * After it has ended, unanswered requests are followed until the deadline: how long they take is worth knowing for the
- * next choice of a node.
+ * After it has ended, unanswered requests are cancelled, or followed until the deadline: how long they take is worth
+ * knowing for the next choice of a node.
  */
 class Operation {
   private readonly deadlineMs: number;
@@ -177,13 +177,12 @@ class Operation {
    * Hedges the request when the node is silent for longer than usual. The next check comes after twice that time: the
    * second node may be silent or refuse as well, or there was none, or no token.
    */
-  private awaitSilence(endpoint: Endpoint): void {
+  private awaitSilence(endpoint: Endpoint, silentSinceMs?: number): void {
     if (this.isOver) return;
-    const { world } = this.parts;
-    const askedMs = world.nowMs();
-    const silenceMs = Math.max(1, this.hedgeDelayMs(endpoint, askedMs)) * 2 ** this.silences++;
-    if (askedMs + silenceMs >= this.deadlineMs) return;
-    this.awaitHedge(endpoint, askedMs, askedMs + silenceMs);
+    const nowMs = this.parts.world.nowMs();
+    const silenceMs = Math.max(1, this.hedgeDelayMs(endpoint, nowMs)) * 2 ** this.silences++;
+    if (nowMs + silenceMs >= this.deadlineMs) return;
+    this.awaitHedge(endpoint, silentSinceMs ?? nowMs, nowMs + silenceMs);
   }
 
   /** Waits until `dueMs`. A read is hedged earlier if its node has answered nothing for long from `silentSinceMs` on. */
@@ -191,14 +190,19 @@ class Operation {
     const { world, knownNodes } = this.parts;
     const fromMs = world.nowMs();
     const stallMs = this.call.mayHedge ? knownNodes.stallDelayMs(fromMs) : Number.POSITIVE_INFINITY;
-    const lookMs = silentSinceMs + stallMs > fromMs ? silentSinceMs + stallMs : fromMs + stallMs * LOOK_AGAIN_SHARE;
+    const stalledAtMs = silentSinceMs + stallMs;
+    const lookMs = stalledAtMs > fromMs ? stalledAtMs : fromMs + (fromMs - silentSinceMs) * LOOK_AGAIN_SHARE;
     const waitMs = Math.max(0, Math.min(dueMs, lookMs) - fromMs);
     const look = () => {
       if (this.isOver || this.underWay.size === 0) return;
       const isSilent = endpoint.answeredAtMs <= silentSinceMs;
       // If no node is quick, this machine or the whole cluster is the cause, and a hedge would only add to the load.
-      if (dueMs <= lookMs || (isSilent && knownNodes.isAnyQuickSince(silentSinceMs))) this.hedge(endpoint);
-      else this.awaitHedge(endpoint, Math.max(silentSinceMs, endpoint.answeredAtMs), dueMs);
+      const hasStalled = this.call.mayHedge && isSilent && knownNodes.isAnyQuickSince(silentSinceMs, world.nowMs());
+      const sinceMs = Math.max(silentSinceMs, endpoint.answeredAtMs);
+      if (dueMs > lookMs && !hasStalled) return this.awaitHedge(endpoint, sinceMs, dueMs);
+      if (this.hedge(hasStalled) !== "held-back") return;
+      if (dueMs > lookMs) this.awaitHedge(endpoint, sinceMs, dueMs);
+      else this.awaitSilence(endpoint, sinceMs);
     };
     this.cancelHedge = world.after(waitMs, () => {
       // This process itself was late. The answer may have arrived: read it first.
@@ -220,20 +224,27 @@ class Operation {
     return isWrite ? Math.max(this.timeoutMs * LOST_SHARE, REPEAT_MS_MIN) : Number.POSITIVE_INFINITY;
   }
 
-  private hedge(silent: Endpoint): void {
-    if (this.isOver || this.underWay.size === 0) return;
+  /**
+   * Sends the request to a further node. A pause of the whole machine can use up the budget with hedges that gain nothing,
+   * so the read of a stalled node may borrow its token.
+   */
+  private hedge(hasStalled: boolean): "sent" | "held-back" | "never" {
     const { knownNodes, hedges, limits, retries } = this.parts;
     const { mayHedge, isWrite } = this.call;
     // A write that would count twice goes to another node only while it still waits for its connection, and is taken back.
     const wouldCountTwice = isWrite && !this.isIdempotent;
-    if (wouldCountTwice && [...this.underWay].some(({ wasSent }) => wasSent)) return;
+    if (wouldCountTwice && [...this.underWay].some(({ wasSent }) => wasSent)) return "never";
     for (const flight of this.underWay) flight.markLate();
     const spare = this.tried.length < limits.attemptsMax ? knownNodes.untriedNode(this.owners, this.tried) : undefined;
-    const isPaid = spare !== undefined && (mayHedge ? hedges : retries).spend();
-    if (!isPaid && mayHedge && !this.wasHeldBack) this.countHeldBack(spare);
-    if (isPaid && wouldCountTwice) this.dropFlights();
-    if (isPaid) this.send(spare, mayHedge);
-    this.awaitSilence(isPaid ? spare : silent);
+    const budget = mayHedge ? hedges : retries;
+    if (spare === undefined || !(hasStalled ? budget.borrow() : budget.spend())) {
+      if (mayHedge && !this.wasHeldBack) this.countHeldBack(spare);
+      return "held-back";
+    }
+    if (wouldCountTwice) this.dropFlights();
+    this.send(spare, mayHedge);
+    this.awaitSilence(spare);
+    return "sent";
   }
 
   private countHeldBack(spare: Endpoint | undefined): void {
@@ -341,7 +352,17 @@ class Operation {
     this.cancelHedge?.();
     this.signal?.removeEventListener("abort", this.onAbort);
     this.cancelDeadline();
+    if (this.underWay.size > 0 && this.call.mayHedge) this.cancelLosers();
     if (this.underWay.size > 0) this.follow();
+  }
+
+  /** Cancels the reads that have lost the race, so that a node that is behind need not catch up on them. */
+  private cancelLosers(): void {
+    for (const flight of this.underWay) {
+      if (!flight.endpoint.mayCancel(flight)) continue;
+      flight.drop();
+      this.underWay.delete(flight);
+    }
   }
 
   /** Lets the other requests go on until the deadline, without keeping the process alive. */
@@ -366,7 +387,7 @@ function longestSilent(owners: readonly Endpoint[]): Endpoint | undefined {
   return found;
 }
 
-/** While a node is silent and no other one is quick, a read looks again after this share of the time of a stall. */
+/** While a node is silent and no other one is quick, a read looks again after this share of the silence so far. */
 const LOOK_AGAIN_SHARE = 1 / 4;
 
 function nothing(): void {}

@@ -34,4 +34,14 @@ export class TokenBucket {
     this.saved -= 1;
     return true;
   }
+
+  /**
+   * Like `spend`, for a request that is worth more than the others. An empty bucket lends it a token, up to as many as it
+   * can save. Normal requests pay the debt back, so the share of extra requests stays the same in the long run.
+   */
+  borrow(): boolean {
+    if (this.saved + this.tokensMax < 1) return false;
+    this.saved -= 1;
+    return true;
+  }
 }

@@ -123,6 +123,7 @@ test("owners are preferred to other nodes, and healthy nodes to all others", () 
     const named = (letter: string) => (health: Health, index: number) => ({
       name: `${letter}${index}`,
       health: () => health,
+      isAnswering: () => false,
       callsPending: 0,
     });
     const first = owners.map(named("o"));
@@ -136,12 +137,30 @@ test("owners are preferred to other nodes, and healthy nodes to all others", () 
   }
 });
 
+test("an overdue owner that still answers is preferred to a healthy node that would have to ask it", () => {
+  const node = (health: Health, isAnswering: boolean) => ({
+    health: () => health,
+    isAnswering: () => isAnswering,
+    callsPending: 0,
+  });
+  const [silent, queueing, owner, other] = [
+    node(HEALTH.overdue, false),
+    node(HEALTH.overdue, true),
+    node(HEALTH.ready, true),
+    node(HEALTH.ready, true),
+  ];
+  assert.equal(choose([silent, queueing], [other], 0, [], 0), queueing);
+  assert.equal(choose([queueing, owner], [other], 0, [], 0), owner);
+  assert.equal(choose([silent], [other], 0, [], 0), other);
+});
+
 test("among healthy nodes, the one with the fewest pending calls is chosen", () => {
   const { ready, overdue } = HEALTH;
   const named = (name: string, health: Health, callsPending: number) => ({
     name,
     callsPending,
     health: () => health,
+    isAnswering: () => false,
   });
   const all = [named("a", ready, 4000), named("b", ready, 3999), named("c", overdue, 0), named("d", ready, 4000)];
   for (const start of all.keys()) assert.equal(choose([], all, start, [], 0)?.name, "b");

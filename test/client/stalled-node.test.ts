@@ -1,6 +1,7 @@
 /** When the client hedges the read of a silent node, after a slow start has raised its high percentiles. No real time passes. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { type Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
 import type { HttpOutcome } from "../../src/client/connection/messages.js";
 import type { Pool } from "../../src/client/connection/pool.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
@@ -23,6 +24,8 @@ class Scene {
   readonly clock = new SimClock();
   readonly stats = { hedgesSent: 0, hedgesWon: 0, hedgesWithoutBudget: 0, hedgesWithoutSpare: 0, retries: 0 };
   latencyOf: (node: string) => number = () => USUAL_MS;
+  /** The node of each read that was cancelled. */
+  readonly cancelled: string[] = [];
   private readonly nodes: KnownNodes;
   private readonly parts: Parameters<typeof begin>[0];
 
@@ -46,8 +49,13 @@ class Scene {
         (endpoint as unknown as { pool: Pool }).pool,
         "send",
         (_: unknown, done: (outcome: HttpOutcome) => void) => {
-          after(this.latencyOf(NODES[index] as string), () => done(ANSWER));
-          return { wasSent: true, destroy: () => true, unref() {} };
+          const node = NODES[index] as string;
+          const cancel = after(this.latencyOf(node), () => done(ANSWER));
+          const destroy = () => {
+            cancel();
+            return this.cancelled.push(node) > 0;
+          };
+          return { wasSent: true, isFramed: true, destroy, unref() {} };
         },
       );
     }
@@ -70,6 +78,15 @@ class Scene {
     this.latencyOf = () => USUAL_MS;
     this.read(1600);
     Object.assign(stats, { hedgesSent: 0, hedgesWithoutSpare: 0 });
+    this.cancelled.length = 0;
+  }
+
+  get firstNode(): Endpoint {
+    return this.nodes.nodes[0] as Endpoint;
+  }
+
+  useUpBudget(): void {
+    while (this.parts.hedges.spend());
   }
 
   /** Reads once in each millisecond, at one first owner after the other. Returns the longest latency. */
@@ -91,9 +108,9 @@ class Scene {
     return Math.max(...latenciesMs);
   }
 
-  stall(nodes: readonly string[], forMs = STALL_MS): void {
+  stall(nodes: readonly string[], forMs = STALL_MS, usualMs = USUAL_MS): void {
     const untilMs = this.clock.nowMs() + forMs;
-    this.latencyOf = (node) => USUAL_MS + (nodes.includes(node) ? Math.max(0, untilMs - this.clock.nowMs()) : 0);
+    this.latencyOf = (node) => usualMs + (nodes.includes(node) ? Math.max(0, untilMs - this.clock.nowMs()) : 0);
   }
 }
 
@@ -118,4 +135,51 @@ test("a node that answers other reads has not stalled, even if one of them takes
   scene.latencyOf = () => (++reads % 10 === 0 ? 40 : USUAL_MS);
   scene.read(300);
   assert.equal(scene.stats.hedgesSent, 0);
+});
+
+test("a stall is noticed while the machine is so busy that no answer is as quick as usual", (context) => {
+  const scene = new Scene(context);
+  const busyMs = 4 * USUAL_MS;
+  scene.stall(["n2"], STALL_MS, busyMs);
+  assert.ok(scene.read(300) < 5 * busyMs);
+});
+
+test("no read waits out a stall that follows when other hedges have used up the budget", (context) => {
+  const scene = new Scene(context);
+  scene.useUpBudget();
+  scene.stall(["n2"]);
+  assert.ok(scene.read(300) < 6 * USUAL_MS);
+  assert.equal(scene.stats.hedgesWithoutBudget, 0);
+});
+
+test("the reads that a stalled node has lost are cancelled, but for the one whose answer tells that it is back", (context) => {
+  const scene = new Scene(context);
+  scene.stall(["n2"]);
+  scene.read(300);
+  assert.ok(scene.stats.hedgesSent > 1);
+  assert.deepEqual(scene.cancelled, new Array(scene.stats.hedgesSent - 1).fill("n2"));
+});
+
+test("a stall is noticed as quickly as ever soon after a long busy spell", (context) => {
+  const scene = new Scene(context);
+  scene.latencyOf = () => SLOW_START_MS;
+  scene.read(3000);
+  scene.latencyOf = () => USUAL_MS;
+  scene.read(400);
+  scene.stall(["n2"]);
+  assert.ok(scene.read(300) < 6 * USUAL_MS);
+});
+
+test("other calls avoid a node that asks for a pause only briefly, and for longer while it goes on refusing", (context) => {
+  const { firstNode: node, clock } = new Scene(context);
+  const avoidedMsAfterRefusal = () => {
+    const refusedMs = clock.nowMs();
+    node.rest(refusedMs, 1000);
+    assert.equal(node.restMs(refusedMs), 1000);
+    while (node.health(clock.nowMs()) === HEALTH.resting) clock.runUntil(clock.nowMs() + 1);
+    return clock.nowMs() - refusedMs;
+  };
+  assert.deepEqual(Array.from({ length: 6 }, avoidedMsAfterRefusal), [100, 200, 400, 800, 1000, 1000]);
+  clock.runUntil(clock.nowMs() + 1000);
+  assert.equal(avoidedMsAfterRefusal(), 100);
 });

@@ -39,3 +39,16 @@ test("quiet times save no more tokens than the limit", () => {
   tokens.earn(50);
   assert.equal(tokens.spend(), true);
 });
+
+test("an empty bucket lends as many tokens as it can save, and gives none before the debt is paid", () => {
+  const bucket = new TokenBucket(2);
+  assert.deepEqual(
+    Array.from({ length: 5 }, () => bucket.borrow()),
+    [true, true, true, true, false],
+  );
+  bucket.earn(200);
+  assert.equal(bucket.spend(), false);
+  bucket.earn(100);
+  assert.equal(bucket.spend(), true);
+  assert.equal(new TokenBucket(0).borrow(), false);
+});

@@ -288,6 +288,7 @@ class Connection {
 }
 
 class PendingFrame implements Sent {
+  readonly isFramed = true;
   isAwaited = true;
 
   constructor(

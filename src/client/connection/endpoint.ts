@@ -86,6 +86,7 @@ export interface InFlightRequest {
   readonly startedMs: number;
   /** Whether the node may have got any of the request. */
   readonly wasSent: boolean;
+  readonly isFramed: boolean;
   /** Marks the request as late. Its node is overdue until the request ends. */
   markLate(): void;
   /** Gives the request up after its time, which counts against the node. Returns whether the node may have got any of it. */
@@ -101,12 +102,16 @@ const LATE_SHARE = 0.99;
 const ORDINARY_SHARE = 0.9;
 /** The estimate is kept for this time, because computing it takes a microsecond: too long for every request. */
 const ESTIMATE_LIFE_MS = 50;
+/** Each answer moves the recent median by this factor, so that it follows a tenfold change within fifty answers. */
+const MEDIAN_STEP = 1.05;
+/** A node that asks for a longer pause is avoided for this time at first, in which it may work off a burst. */
+const AVOIDED_MS_MIN = 100;
 
 /**
  * One node, with everything that the client knows of it.
  *
- * Each request is followed to its end, even if another node has answered in the meantime. As long as it is unanswered,
- * the node is overdue and others are preferred. When the answer comes, its latency is recorded.
+ * The oldest late request is followed to its end, even if another node has answered in the meantime. As long as it is
+ * unanswered, the node is overdue and others are preferred. When the answer comes, its latency is recorded.
  */
 export class Endpoint {
   /** The node's name in the cluster; undefined until the ring is learned. */
@@ -117,6 +122,8 @@ export class Endpoint {
   answeredAtMs: number = Number.NEGATIVE_INFINITY;
   /** How long that answer took. */
   lastLatencyMs = 0;
+  /** About the median latency of the last answers. The percentiles would remember a busy spell for a minute. */
+  recentMedianMs: number | undefined;
   /** Called when an answer names another step of the cluster than the answers before it. */
   onStep: ((step: number) => void) | undefined;
   private lastStep: unknown;
@@ -132,6 +139,9 @@ export class Endpoint {
   private usualMs: number | undefined;
   private usualUntilMs = 0;
   private restUntilMs = 0;
+  /** For how long other nodes were last preferred to this one, and until when. */
+  private avoidedMs = 0;
+  private avoidedUntilMs = 0;
 
   constructor(
     readonly url: string,
@@ -147,9 +157,14 @@ export class Endpoint {
 
   health(nowMs: number): Health {
     if (this.breaker.state !== "closed") return HEALTH.out;
-    if (nowMs < this.restUntilMs) return HEALTH.resting;
+    if (nowMs < this.avoidedUntilMs) return HEALTH.resting;
     const isOverdue = this.isLate || this.oldestAgeMs(nowMs) > this.lateAfterMs(nowMs);
     return isOverdue ? HEALTH.overdue : HEALTH.ready;
+  }
+
+  /** Whether the node has answered lately. An overdue node that has done so works off a queue. */
+  isAnswering(nowMs: number): boolean {
+    return nowMs - this.answeredAtMs < this.lateAfterMs(nowMs);
   }
 
   /** Whether a request to this node was due to be hedged, and is still unanswered. */
@@ -157,13 +172,22 @@ export class Endpoint {
     return this.late.size > 0;
   }
 
-  /** How much longer the node rests. */
+  /** How much longer a call waits before it is repeated at this node. */
   restMs(nowMs: number): number {
     return Math.max(0, this.restUntilMs - nowMs);
   }
 
+  /**
+   * The node has refused a call, which may come back after `forMs`. Other calls avoid the node for a shorter time, which
+   * doubles while it goes on refusing. If one refusal took it out for seconds, its load would overload the next node.
+   */
   rest(nowMs: number, forMs: number): void {
     this.restUntilMs = Math.max(this.restUntilMs, nowMs + forMs);
+    if (forMs === 0 || nowMs < this.avoidedUntilMs) return;
+    const hasRefusedAgain = nowMs < this.avoidedUntilMs + this.avoidedMs;
+    const firstMs = Math.max(AVOIDED_MS_MIN, this.limits.unavailableRestMs);
+    this.avoidedMs = Math.min(forMs, hasRefusedAgain ? 2 * this.avoidedMs : firstMs);
+    this.avoidedUntilMs = nowMs + this.avoidedMs;
   }
 
   /** The 99th percentile of the node's latencies; undefined while there are too few. */
@@ -178,10 +202,6 @@ export class Endpoint {
   /** The time within which nine of ten answers come. Unlike `p99Ms`, stalls and pauses of the machine do not move it. */
   get p90Ms(): number | undefined {
     return this.latency.quantile(ORDINARY_SHARE);
-  }
-
-  get medianMs(): number | undefined {
-    return this.latency.quantile(0.5);
   }
 
   /** A request that is unanswered for longer than this is late. */
@@ -199,6 +219,15 @@ export class Endpoint {
     });
     this.flights.add(flight);
     return flight;
+  }
+
+  /**
+   * Whether a read that nobody needs any more should be cancelled. The oldest late one is not: its answer tells when the
+   * node is back.
+   */
+  mayCancel(flight: InFlightRequest): boolean {
+    const [oldestLate] = this.late;
+    return flight.isFramed && oldestLate !== undefined && oldestLate !== flight;
   }
 
   /** Sends a batch or asks for a page. How long that takes depends on its size, and says nothing of the node. */
@@ -298,6 +327,7 @@ export class Endpoint {
     if (outcome.kind === "answer") {
       this.answeredAtMs = nowMs;
       this.lastLatencyMs = ageMs;
+      this.recentMedianMs = movedTowards(ageMs, this.recentMedianMs);
     }
     this.recordEnding(outcome);
   }
@@ -320,6 +350,12 @@ export class Endpoint {
     for (const oldest of this.flights) return nowMs - oldest.startedMs;
     return 0;
   }
+}
+
+/** One step of a running median, which comes to rest where as many values lie above it as below. */
+function movedTowards(latencyMs: number, medianMs: number | undefined): number {
+  if (!medianMs) return latencyMs;
+  return latencyMs > medianMs ? medianMs * MEDIAN_STEP : medianMs / MEDIAN_STEP;
 }
 
 interface AnswerHead {
@@ -350,6 +386,10 @@ class PendingFlight implements InFlightRequest {
 
   get wasSent(): boolean {
     return this.sent?.wasSent ?? false;
+  }
+
+  get isFramed(): boolean {
+    return this.sent?.isFramed ?? false;
   }
 
   expire(): boolean {

@@ -37,6 +37,8 @@ export type HttpOutcome = HttpAnswer | Broken;
 export interface Sent {
   /** Whether any of the request may have reached the node. */
   readonly wasSent: boolean;
+  /** Whether it goes in a frame. To give up a request over HTTP costs its connection. */
+  readonly isFramed?: true;
   /** Gives the request up; no outcome follows. Returns whether any of it may have reached the node. */
   destroy(): boolean;
   /** From now on the request does not keep the process alive, because no caller waits for it. */
