@@ -26,6 +26,7 @@ const LOADS: Readonly<Record<string, string>> = {
   "shared-10": "transfers among 10 of 20 keys",
 };
 const PERCENTILES = ["p50 ms", "p99 ms", "p99.9 ms"];
+const TAIL_HEADS = [...PERCENTILES, "p99.9, least", "p99.9, most", "additional reads, %"];
 /** The bench `tail` has these rows for each fault, in this order. */
 const SIDES = ["without hedging", "with hedging", "the floor of this machine"];
 /** Of each of these, less is better. */
@@ -116,17 +117,18 @@ function headlineSize(size: Saved): string {
 }
 
 function tailCells(row: Row, index: number): Cell[] {
-  return [SIDES[index % SIDES.length], ...PERCENTILES.map((name) => row[name]), row["extra reads %"]];
+  const { least, most } = row["p99.9 ms"] as Spread;
+  return [SIDES[index % SIDES.length], ...PERCENTILES.map((name) => row[name]), least, most, row["extra reads %"]];
 }
 
 function tailTable({ rows }: Saved): string {
   const cells = rows.map((row, index) => [index % SIDES.length === 0 ? row.fault : "", ...tailCells(row, index)]);
-  return tableOf(["fault", "reads", ...PERCENTILES, "additional reads, %"], cells);
+  return tableOf(["fault", "reads", ...TAIL_HEADS], cells);
 }
 
 function headlineTail({ rows, measured }: Saved): string {
   const cells = rows.filter(({ fault }) => fault === FAULT_TEXTS.stall).map(tailCells);
-  return tableOf([`[on ${measured.cores} cores](docs/speed.md)`, ...PERCENTILES, "additional reads, %"], cells);
+  return tableOf([`[on ${measured.cores} cores](docs/speed.md)`, ...TAIL_HEADS], cells);
 }
 
 function stallTable(peers: Saved): string {
