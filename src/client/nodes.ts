@@ -73,7 +73,7 @@ const MEDIAN_FACTOR = 3;
  * A node that answers nothing for this many times the recent median latency, while others answer quickly, counts as stalled.
  * High percentiles would not do for that: a slow start or one pause of the machine raises them for a minute.
  */
-const STALL_FACTOR = 3;
+const STALL_FACTOR = 4;
 /** Beside the silence of a node, the answer of another one is quick if it takes at most this share of that time. */
 const QUICK_SHARE = 3 / 8;
 const MEDIAN_LIFE_MS = 50;
