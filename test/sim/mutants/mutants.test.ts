@@ -2,6 +2,7 @@
  * Checks that each mutant still applies to the build, and that the record of kills is complete. No seed is run here:
  * see mutants.long.ts and `npm run mutants`.
  */
+import { fingerprintOf } from "./fingerprints.js";
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +10,7 @@ import { test } from "node:test";
 import { changedFiles, SOUND_BUILD } from "./build.js";
 import { whyNoKill } from "./directed.js";
 import { checkerOf } from "./hunt.js";
-import { edited, isDirected } from "./mutant.js";
+import { type DirectedMutant, edited, isDirected } from "./mutant.js";
 import { MUTANTS, SEEDED_MUTANTS } from "./mutants.js";
 import { readKills } from "./record.js";
 
@@ -46,6 +47,18 @@ test("each mutant has a recorded seed, or names a file of tests that exists", ()
   for (const { name, killedBy } of MUTANTS.filter(isDirected)) {
     assert.ok(existsSync(join(SOUND_BUILD, "..", "test", `${killedBy[0]}.ts`)), name);
   }
+});
+
+test("the fingerprint of a mutant changes with its edits and with its test", () => {
+  const edit = { file: "util/assert.js", find: "export function assert(", replace: "export function other(" };
+  const mutant: DirectedMutant = { name: "m", defect: "", edits: [edit], killedBy: ["tidy.test", "words"] };
+  const others: readonly DirectedMutant[] = [
+    { ...mutant, edits: [{ ...edit, replace: "export function third(" }] },
+    { ...mutant, killedBy: ["layers.test", "words"] },
+    { ...mutant, killedBy: ["tidy.test", "other words"] },
+  ];
+  assert.equal(fingerprintOf({ ...mutant, defect: "in other words" }), fingerprintOf(mutant));
+  for (const other of others) assert.notEqual(fingerprintOf(other), fingerprintOf(mutant));
 });
 
 test("only a failed assertion of the named test is a kill", () => {

@@ -3,7 +3,7 @@
  *
  *     npm run mutants                      all of them, the recorded seeds first
  *     npm run mutants -- NAME ...          these alone
- *     npm run mutants -- --write           those that name no test, and writes their record
+ *     npm run mutants -- --write           those that the long tests run, and writes the records
  *     npm run mutants -- --fresh           without the record
  *     npm run mutants -- --hunt NAME       looks for a seed although the mutant names a test
  *     npm run mutants -- --seeds 50        runs at most so many seeds for each
@@ -11,6 +11,7 @@
  *
  * The exit code is 1 when a mutant survives, and when a seed fails without a defect.
  */
+import { recordKill, unprovenMutants } from "./fingerprints.js";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { whyTestSpares } from "./directed.js";
@@ -36,7 +37,7 @@ if (unknown.length > 0) {
   process.stderr.write(MUTANTS.map(({ name }) => `  ${name}\n`).join(""));
   process.exit(2);
 }
-const all = flags.write ? SEEDED_MUTANTS : MUTANTS;
+const all = flags.write ? [...unprovenMutants(), ...SEEDED_MUTANTS] : MUTANTS;
 const chosen = positionals.length === 0 ? all : MUTANTS.filter(({ name }) => positionals.includes(name));
 const left = [...chosen];
 const kills = new Map(readKills());
@@ -65,6 +66,7 @@ async function killerOf(mutant: Mutant): Promise<string> {
   if (isDirected(mutant) && !flags.hunt) {
     const reason = await whyTestSpares(mutant);
     if (reason !== undefined) throw new Error(reason);
+    if (flags.write) recordKill(mutant);
     return mutant.killedBy[0];
   }
   const known = flags.fresh ? undefined : kills.get(mutant.name)?.seed;
