@@ -5,16 +5,27 @@
  * Each file becomes a suite with its name, so its hooks apply to its own tests alone. It is loaded only when the one
  * before it is over.
  */
-import { rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { describe } from "node:test";
 import "./seed.js";
 
-/** `names` are those of sources below test/. Until this process ends, `noteFile` says where it is, in case it hangs. */
-export async function runFiles(names: readonly string[], noteFile: string): Promise<void> {
+export interface FileTime {
+  readonly name: string;
+  readonly seconds: number;
+}
+
+/**
+ * `names` are those of sources below test/. Until this process ends, `noteFile` says where it is, in case it hangs.
+ * `timesFile` gets a line of JSON with the time of each file.
+ */
+export async function runFiles(names: readonly string[], noteFile: string, timesFile: string): Promise<void> {
   process.once("exit", () => rmSync(noteFile, { force: true }));
   for (const name of names) {
     writeFileSync(noteFile, name);
+    const startedMs = performance.now();
     await describe(name, async () => void (await import(`./${name.replace(/\.ts$/, ".js")}`)));
+    const time: FileTime = { name, seconds: (performance.now() - startedMs) / 1000 };
+    appendFileSync(timesFile, `${JSON.stringify(time)}\n`);
   }
   writeFileSync(noteFile, `a timer, socket or process that was left by one of ${names.join(", ")}`);
 }

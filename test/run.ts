@@ -21,6 +21,7 @@ import {
 import { availableParallelism, constants, setPriority, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import type { FileTime } from "./run-files.js";
 import { GC_FLAGS, JIT_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
 
 /**
@@ -131,27 +132,37 @@ async function useBundles(): Promise<void> {
 }
 
 /** One process runs whole folders: see run-files.ts. */
-function runShort(): Promise<number> {
+async function runShort(): Promise<number> {
   const others = [...new Set(sources.map((name) => dirname(name)))].filter((each) => !TOGETHER.flat().includes(each));
   const groups = [...TOGETHER, ...others.map((folder) => [folder])]
     .map((folders) => sources.filter((name) => folders.includes(dirname(name))))
     .filter((names) => names.length > 0);
   const library = JSON.stringify(new URL("run-files.js", import.meta.url));
+  const timesFile = join(scratch, "times");
+  writeFileSync(timesFile, "");
   const entries = groups.map((names, index) => {
     // Node's test runner starts files in the order of their names.
     const entry = join(scratch, `${String(index).padStart(2, "0")}.mjs`);
-    const argv = JSON.stringify([names, `${entry}.note`]);
+    const argv = JSON.stringify([names, `${entry}.note`, timesFile]);
     writeFileSync(entry, `import { runFiles } from ${library};\nawait runFiles(...${argv});\n`);
     return entry;
   });
   const notes = () => entries.map((entry) => `${entry}.note`).filter((note) => existsSync(note));
-  return run(entries, SHORT_MINUTES_MAX, () => notes().map((note) => readFileSync(note, "utf8")));
+  const code = await run(entries, SHORT_MINUTES_MAX, () => notes().map((note) => readFileSync(note, "utf8")));
+  const lines = readFileSync(timesFile, "utf8").split("\n").slice(0, -1);
+  showSlowest(lines.map((line) => JSON.parse(line) as FileTime));
+  return code;
+}
+
+function showSlowest(times: readonly FileTime[]): void {
+  const slowest = times.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
+  process.stderr.write(`slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(", ")}\n`);
 }
 
 async function runLong(): Promise<number> {
   const failed: string[] = [];
   const failures: string[] = [];
-  const times: { readonly name: string; readonly seconds: number }[] = [];
+  const times: FileTime[] = [];
   const endMs = performance.now() + LONG_MINUTES_MAX * MS_PER_MINUTE;
   const runInTurn = async (queue: string[]) => {
     while (queue.length > 0 && !isInterrupted && (keepsGoing || failed.length === 0)) {
@@ -161,11 +172,11 @@ async function runLong(): Promise<number> {
       const minutesMax = name === IN_IDLE_TIME ? minutesLeft : Math.min(LONG_FILE_MINUTES_MAX, minutesLeft);
       const { code, output } = minutesMax > 0 ? await runAndShow(name, minutesMax) : { code: 1, output: "" };
       if (ending.signal.aborted) return;
-      const seconds = Math.round((performance.now() - startedMs) / 1000);
+      const seconds = (performance.now() - startedMs) / 1000;
       times.push({ name, seconds });
       if (code !== 0) failed.push(name);
       failures.push(...(output.match(FAILURE) ?? []));
-      process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${seconds} s)\n`);
+      process.stderr.write(`${code === 0 ? "ok" : "FAILED"} ${name} (${Math.round(seconds)} s)\n`);
     }
   };
   const inIdleTime = runInTurn(sources.filter((name) => name === IN_IDLE_TIME));
@@ -177,8 +188,7 @@ async function runLong(): Promise<number> {
     process.stderr.write(`the ${title} took ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
   }
   if (keepsGoing || failed.length === 0) await inIdleTime;
-  const slowest = times.sort((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
-  process.stderr.write(`slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds} s`).join(", ")}\n`);
+  showSlowest(times);
   // The end of a long output is what one reads, and often all that is kept.
   for (const failure of failures) process.stdout.write(`${failure.slice(0, FAILURE_LENGTH_MAX)}\n`);
   if (failed.length > 0) process.stderr.write(`failed: ${failed.join(", ")}\n`);
