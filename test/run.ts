@@ -59,7 +59,15 @@ const TOGETHER = [
   ["core/crdt"],
 ];
 /** Long tests whose names begin so run first. They do the same each time, so a failure there is never a matter of luck. */
-const DETERMINISTIC = ["sim/", "core/crdt/", "core/agreement/"];
+const DETERMINISTIC = [
+  "sim/",
+  "core/crdt/",
+  "core/agreement/",
+  "core/cluster-log/second-tries",
+  "core/jobs/",
+  "core/repair/",
+  "core/rpc/",
+];
 /** They yield to the real nodes of the packed package, which CI runs beside them. */
 const DETERMINISTIC_PRIORITY = 5;
 /** This one takes minutes, and no real time matters to it. So it runs beside all others, while they leave a core idle. */
@@ -156,7 +164,9 @@ async function runShort(): Promise<number> {
 
 function showSlowest(times: readonly FileTime[]): void {
   const slowest = times.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
-  process.stderr.write(`slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(", ")}\n`);
+  process.stderr.write(
+    `slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(", ")}\n`,
+  );
 }
 
 async function runLong(): Promise<number> {

@@ -1,10 +1,10 @@
-/** The benches that start processes, each run tiny. more-benches.long.ts has the rest. */
+/** The benches, each run tiny. more-benches.long.ts has the rest. */
 import { test } from "node:test";
 import { BENCHES } from "../../bench/benches.js";
-import { ALONE, assertRuns, IN_PARTS } from "./shape.js";
+import { assertRuns, IN_PARTS } from "./shape.js";
 
 /** Starts two clusters of six hosts, and needs root and more tools than the tests have. */
 const BY_HAND = "datacenters";
 
 for (const name of BENCHES.keys())
-  if (![BY_HAND, "redis", ...IN_PARTS, ...ALONE].includes(name)) test(`bench ${name}`, () => assertRuns(name));
+  if (![BY_HAND, "redis", ...IN_PARTS].includes(name)) test(`bench ${name}`, () => assertRuns(name));

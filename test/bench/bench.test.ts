@@ -1,7 +1,6 @@
-/** The benches that start no processes, each run tiny, and what all are made of: tables, pictures, closing. */
+/** What all benches are made of: tables, pictures, closing. */
 import assert from "node:assert/strict";
-import { spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -10,9 +9,7 @@ import { barChart } from "../../bench/shared/bar-chart.js";
 import { closeAll, closingAfter, temporaryFolder } from "../../bench/shared/closing.js";
 import { chartText, type Result, save, tableText } from "../../bench/shared/report.js";
 import { ratioSpread, spreadOf } from "../../bench/shared/spread.js";
-import { ALONE, assertRuns, MEASURED } from "./shape.js";
-
-for (const name of ALONE) test(`bench ${name}`, () => assertRuns(name));
+import { MEASURED } from "./shape.js";
 
 const SMALL: Result = {
   name: "small",
@@ -135,11 +132,4 @@ test("without a name, and for an unknown one, the benches are listed with what t
   const unknown = run("levls", "--quick");
   assert.deepEqual([listed.status, unknown.status, unknown.stderr.endsWith(listed.stdout)], [0, 2, true]);
   for (const [name, { purpose }] of BENCHES) assert.ok(listed.stdout.includes(`${name.padEnd(14)}${purpose}`), name);
-});
-
-test("Ctrl-C ends a bench that only computes", async () => {
-  const child = spawn(process.execPath, [RUN, "detection"]);
-  await once(child.stderr, "data");
-  child.kill("SIGINT");
-  assert.deepEqual(await once(child, "exit"), [null, "SIGINT"]);
 });

@@ -36,6 +36,13 @@ test("bench redis, with a profile for each command", { skip }, async () => {
   for (const part of ["SQLite", "system calls", "core/coordinator"]) assert.ok(parts?.includes(part), `${parts}`);
 });
 
+test("Ctrl-C ends a bench that only computes", async () => {
+  const child = spawn(process.execPath, [RUN, "detection"]);
+  await once(child.stderr, "data");
+  child.kill("SIGINT");
+  assert.deepEqual(await once(child, "exit"), [null, "SIGINT"]);
+});
+
 test("a bench that is killed leaves no process and no folder behind", { skip }, () =>
   closingAfter(async (keep) => {
     const { path } = keep(temporaryFolder());

@@ -9,9 +9,6 @@ import { type Cell, chartText, circumstances, type Result, type Table, tableText
 const OPTIONS = { quick: true, tiny: true } as const;
 export const MEASURED = circumstances(OPTIONS);
 
-/** Those that start no processes are run with every test, the others in bench.long.ts. */
-export const ALONE: readonly string[] = ["layout", "detection", "fan-out", "lattices", "transport"];
-
 /** These start several clusters, one after the other, and so take longest. */
 export const IN_PARTS: readonly string[] = ["big-keys", "indexes", "feed"];
 

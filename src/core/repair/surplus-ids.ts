@@ -3,7 +3,7 @@
  *
  * One vote of all owners is enough here. A tombstone needs two because it leaves nothing behind that could stop a late
  * state, whereas forgotten ids leave their floor (core/crdt/idempotency.ts). For the same reason the layout may be
- * changing. test/core/crdt/forgetting-model.test.ts checks this.
+ * changing. test/core/crdt/forgetting-model.long.ts checks this.
  *
  * Nothing is searched or stored: an owner notices such a key when it reads or writes it. Several owners may lead at once.
  */

@@ -31,6 +31,10 @@ test("simulated nodes run with the extremes of all limits, few at once, so that 
   assert.ok(simulateAll(10, Number.POSITIVE_INFINITY) > 20);
 });
 
+test("simulated nodes run with the extremes of all limits, many at once", () => {
+  assert.ok(simulateAll(Number.POSITIVE_INFINITY, 2) >= 2, "a limit has two ends");
+});
+
 test("real nodes run with the extremes of all settings", async () => {
   const all = extremes().filter((extreme) => mayRun(extreme) && !isWaitedOut(extreme));
   const faults: string[] = [];

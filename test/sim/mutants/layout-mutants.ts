@@ -14,7 +14,7 @@ const PROPOSER = "core/agreement/proposer.js";
 const PEERS = "core/membership/peers.js";
 const VOTERS = "core/cluster-log/voters.js";
 
-const SECOND_TRIES = "core/cluster-log/second-tries.test";
+const SECOND_TRIES = "core/cluster-log/second-tries.long";
 const GUARDS = "core/cluster-log/guards.test";
 const MOVES = "core/rebalance/moves.test";
 const REQUESTS = "core/coordinator/moving-keys.test";

@@ -2,13 +2,14 @@
  * Checks that each mutant still applies to the build, and that the record of kills is complete. No seed is run here:
  * see mutants.long.ts and `npm run mutants`.
  */
-import { fingerprintOf } from "./fingerprints.js";
+
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { changedFiles, SOUND_BUILD } from "./build.js";
 import { whyNoKill } from "./directed.js";
+import { fingerprintOf } from "./fingerprints.js";
 import { checkerOf } from "./hunt.js";
 import { type DirectedMutant, edited, isDirected } from "./mutant.js";
 import { MUTANTS, SEEDED_MUTANTS } from "./mutants.js";

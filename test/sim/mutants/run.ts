@@ -11,10 +11,11 @@
  *
  * The exit code is 1 when a mutant survives, and when a seed fails without a defect.
  */
-import { recordKill, unprovenMutants } from "./fingerprints.js";
+
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { whyTestSpares } from "./directed.js";
+import { recordKill, unprovenMutants } from "./fingerprints.js";
 import { hunt, SoundBuild } from "./hunt.js";
 import { isDirected, type Mutant } from "./mutant.js";
 import { MUTANTS, SEEDED_MUTANTS } from "./mutants.js";

@@ -4,7 +4,7 @@ import type { DirectedMutant } from "./mutant.js";
 const SAVED = "core/replica/merkle/saved-trees.js";
 const LOG = "core/replica/merkle/change-log.js";
 const ONE_NODE = "core/replica/saved-trees.test";
-const CLUSTER = "core/repair/catching-up.test";
+const CLUSTER = "core/repair/catching-up.long";
 
 export const TREE_MUTANTS: readonly DirectedMutant[] = [
   {

@@ -191,7 +191,7 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "late-state-adds-up-itself",
     defect: "a state from before ids were forgotten adds up its own increments, and the larger sum wins",
     needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/forgetting-model.test", "changes no value of a counter"],
+    killedBy: ["core/crdt/forgetting-model.long", "changes no value of a counter"],
     edits: [
       {
         file: WITH_IDS,
@@ -204,21 +204,21 @@ export const MINTING_MUTANTS: readonly Mutant[] = [
     name: "renamed-sum-counts-as-removed",
     defect: "a sum is dropped when its last increment has moved to an earlier stamp",
     needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/forgetting-model.test", "change of a counter arrives after it is forgotten"],
+    killedBy: ["core/crdt/forgetting-model.long", "change of a counter arrives after it is forgotten"],
     edits: [{ file: SHARDS, find: " || isRenamed(sum)", replace: "" }],
   },
   {
     name: "falling-sums-count-as-grown",
     defect: "decrements are added up after one vote beside an earlier release",
     needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/forgetting-model.test", "one vote on a counter is enough only if"],
+    killedBy: ["core/crdt/forgetting-model.long", "one vote on a counter is enough only if"],
     edits: [{ file: WITH_IDS, find: "by >= 0n", replace: "true" }],
   },
   {
     name: "reset-sums-count-as-grown",
     defect: "what a delete has left is added up after one vote beside an earlier release",
     needs: withChangesOf("counter"),
-    killedBy: ["core/crdt/forgetting-model.test", "one vote on a counter is enough only if"],
+    killedBy: ["core/crdt/forgetting-model.long", "one vote on a counter is enough only if"],
     edits: [{ file: WITH_IDS, find: "amounts.length === count", replace: "true" }],
   },
   {
