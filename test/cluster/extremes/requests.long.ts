@@ -3,4 +3,4 @@ import { test } from "node:test";
 import { sweep, withNodes } from "./sweep.js";
 
 test("nodes answer all extremes of all parameters, headers and fields, and serve on", (context) =>
-  withNodes(context, (sender) => sweep(context, sender, 1)));
+  withNodes(context, (sender) => sweep(context, sender)));

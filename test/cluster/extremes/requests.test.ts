@@ -1,11 +1,11 @@
-/** No value of a request reaches an assertion. requests.long.ts sends all of them. */
+/** Extremes that the sweep of requests.long.ts does not draw reach no assertion either. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { REQUEST_BYTES_MAX } from "../../../src/util/request-frames.js";
-import { sweep, withNodes } from "./sweep.js";
+import { withNodes } from "./sweep.js";
 
-test("nodes answer the extremes of parameters, headers, fields and frames, and serve on", (context) =>
+test("nodes answer extreme durations and frames, and serve on", (context) =>
   withNodes(context, async (sender) => {
     const get = { method: "GET", target: "/v1/buckets/register/keys/none", headers: {}, body: NO_BYTES };
     assert.equal(await sender.overHttp({ ...get, target: `${get.target}?hedge=600h` }), 404);
@@ -26,6 +26,4 @@ test("nodes answer the extremes of parameters, headers, fields and frames, and s
     assert.equal(await sender.inFrame({ ...get, target: "" }), 400);
     assert.equal(await sender.inFrame({ ...get, target: `/${long}` }), 414);
     assert.equal(await sender.inFrame({ ...get, method: "PUT", body: utf8(long) }), 204);
-
-    await sweep(context, sender, 0.05);
   }));

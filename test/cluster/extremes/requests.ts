@@ -79,7 +79,7 @@ export function bucketsOf({ path, body }: Operation): string[] {
 }
 
 /** All extremes of an operation in a bucket. The lists of all buckets are in the same order. */
-export function inputsOf({ parameters, body, path }: Operation, bucket: string, withHuge: boolean): Input[] {
+export function inputsOf({ parameters, body, path }: Operation, bucket: string): Input[] {
   const texts = [...TEXTS, ...tokensOf(bucket)];
   const valuesOf = (schema: Schema) => {
     if (schema.enum !== undefined) return schema.enum;
@@ -94,7 +94,7 @@ export function inputsOf({ parameters, body, path }: Operation, bucket: string, 
     ...["null", "true", "[]", "{}", '[""]', '{"":1}', '{"__proto__":1}', '"\\ud800"'],
     ...valuesOf(schema).map((text) => JSON.stringify(text)),
     ...(schema.type === "string" ? [] : NUMBERS),
-    ...(withHuge ? HUGE.filter((json) => json.startsWith(OPENINGS[schema.type ?? ""] ?? "")) : []),
+    ...HUGE.filter((json) => json.startsWith(OPENINGS[schema.type ?? ""] ?? "")),
   ];
   return [
     ...[...parameters, ...undescribed].flatMap(({ in: place, name, schema }) =>

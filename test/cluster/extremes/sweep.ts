@@ -45,8 +45,7 @@ function isTaken(status: Status): boolean {
   return status !== undefined && (status < 400 || status === 404);
 }
 
-/** `times`: how often each extreme is sent. Below 1 it is a chance, and the huge values are left out. */
-export async function sweep(context: TestContext, sender: Sender, times: number): Promise<void> {
+export async function sweep(context: TestContext, sender: Sender): Promise<void> {
   const random = new SeededRandom(SEED);
   const underWay = new Set<string>();
   const faults: string[] = [];
@@ -69,7 +68,7 @@ export async function sweep(context: TestContext, sender: Sender, times: number)
     return status;
   };
 
-  for (const operation of operations()) await sweepOne(operation, times, random, send);
+  for (const operation of operations()) await sweepOne(operation, random, send);
   assert.deepEqual(faults, [], `seed ${SEED}`);
   assert.ok(accepted > sent / 5, `only ${accepted} of ${sent} requests got past the checks`);
   context.diagnostic(`${sent} requests, ${accepted} got past the checks`);
@@ -77,21 +76,18 @@ export async function sweep(context: TestContext, sender: Sender, times: number)
 
 type Send = (operation: Operation, bucket: string, inputs: readonly Input[]) => Promise<Status>;
 
-async function sweepOne(operation: Operation, times: number, random: SeededRandom, send: Send): Promise<void> {
+async function sweepOne(operation: Operation, random: SeededRandom, send: Send): Promise<void> {
   const all = bucketsOf(operation);
   // A route without buckets is swept whatever it answers, so it needs no second try.
   const isFinal = (status: Status) => all.length === 1 || !TRY_AGAIN.includes(status ?? 0);
   const usual = await Promise.all(all.map((bucket) => eventually(() => send(operation, bucket, []), isFinal)));
   const buckets = all.filter((_, index) => isTaken(usual[index]) || all.length === 1);
   assert.ok(buckets.length > 0, `${operation.method} ${operation.path} took no ordinary request: ${usual}`);
-  const inputs = new Map(buckets.map((bucket) => [bucket, inputsOf(operation, bucket, times >= 1)]));
+  const inputs = new Map(buckets.map((bucket) => [bucket, inputsOf(operation, bucket)]));
   const [first = []] = inputs.values();
   // These differ from their twins only in the path or in the answer.
   const isTwin = operation.method === "HEAD" || operation.path.includes("64/");
-  const cases = first.flatMap((input, index) => {
-    if ((isTwin && input.in !== "path") || !happens(random, times)) return [];
-    return Array<number>(isHuge(input) ? 1 : Math.ceil(times)).fill(index);
-  });
+  const cases = first.flatMap((input, index) => (isTwin && input.in !== "path" ? [] : index));
   const left = shuffled(random, cases);
   const taken: { readonly bucket: string; readonly input: Input }[] = [];
   const fitting = new Map<string, string[]>();
