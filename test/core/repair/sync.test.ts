@@ -25,6 +25,16 @@ function areEqual(cluster: SimCluster): boolean {
   return cluster.ids.every((id) => cluster.member(id).treeFault() === undefined);
 }
 
+/** A comparison reads all disks, so it is made once in this time, and not after each event. */
+const COMPARE_MS = 50;
+
+function runUntilEqual(cluster: SimCluster, withinMs: number): void {
+  for (let waitedMs = 0; !areEqual(cluster); waitedMs += COMPARE_MS) {
+    assert.ok(waitedMs < withinMs, `the replicas differ after ${withinMs} ms`);
+    cluster.run(COMPARE_MS);
+  }
+}
+
 /** Writes without waiting for the reply. */
 function put(cluster: SimCluster, at: string, key: string, value: string): void {
   const op = { kind: "put", contentType: "", value: utf8(value), expiresAtMs: undefined } as const;
@@ -55,7 +65,7 @@ test("replicas that differ become byte-equal by themselves", () => {
     }
     assert.ok(!areEqual(cluster));
     cluster.network.heal();
-    cluster.runUntil(() => areEqual(cluster), 15_000);
+    runUntilEqual(cluster, 15_000);
   }
 });
 
@@ -211,7 +221,7 @@ test("differing cells of such a key are found wherever they are, and no others a
   cluster.run(10_000);
   const before = movedRows(cluster);
   cluster.network.heal();
-  cluster.runUntil(() => areEqual(cluster), 20_000);
+  runUntilEqual(cluster, 20_000);
   cluster.run(5000);
   assert.ok(movedRows(cluster) - before <= 16, `${movedRows(cluster) - before} rows moved`);
 });
@@ -292,7 +302,7 @@ test("few differences among many rows cost few messages", () => {
   for (let index = 0; index < 3; index++) put(cluster, "n1", `key ${index * 700}`, "second");
   cluster.run(10_000);
   cluster.network.heal();
-  cluster.runUntil(() => areEqual(cluster), 15_000);
+  runUntilEqual(cluster, 15_000);
   cluster.run(10_000);
   const moved = cluster.ids.map((id) =>
     ["pulled", "pushed"].map((direction) => cluster.meter(id).value("murmur_sync_rows_total", { direction })),
@@ -339,7 +349,7 @@ test("a row with a stamp in the future is synced before that time comes", () => 
   cluster.nodeClock("n1").jump(-30_000);
   assert.ok(!areEqual(cluster));
   cluster.network.heal();
-  cluster.runUntil(() => areEqual(cluster), 10_000);
+  runUntilEqual(cluster, 10_000);
 });
 
 test("a node that was down gets each row once, not from every peer", () => {
@@ -353,7 +363,7 @@ test("a node that was down gets each row once, not from every peer", () => {
   cluster.run(10_000);
   const before = movedRows(cluster);
   cluster.start("n3");
-  cluster.runUntil(() => areEqual(cluster), 15_000);
+  runUntilEqual(cluster, 15_000);
   cluster.run(10_000);
   assert.equal(movedRows(cluster) - before, 200);
 });
@@ -370,7 +380,7 @@ test("a sync finds all differences with few leaves in the hash trees as well as 
     cluster.run(10_000);
     const before = movedRows(cluster);
     cluster.network.heal();
-    cluster.runUntil(() => areEqual(cluster), 15_000);
+    runUntilEqual(cluster, 15_000);
     cluster.run(5000);
     const moved = movedRows(cluster) - before;
     // The leader pulls a row that both nodes have, before it knows which one is newer.
