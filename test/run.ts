@@ -18,8 +18,8 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { availableParallelism, constants, setPriority, tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { constants, setPriority, tmpdir } from "node:os";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { FileTime } from "./run-files.js";
 import { GC_FLAGS, JIT_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
@@ -36,27 +36,16 @@ const MS_PER_MINUTE = 60_000;
 const FAILURE = /^ *not ok .*?^ *\.\.\.$/gms;
 const FAILURE_LENGTH_MAX = 3000;
 /**
- * The folders that share a process, because they run much the same code. Any other folder has its own. Those that take
- * longest start first, so that no core is idle at the end.
+ * Short tests whose names begin so share a process, because they run much the same code. The first match counts. All
+ * processes take about the same time and run at once, so those that simulate use the cores while the others wait.
  */
 const TOGETHER = [
-  [
-    "core/coordinator",
-    "core/agreement",
-    "core/agreement/transactions",
-    "core/feed",
-    "core/indexes",
-    "core/repair",
-    "core/rebalance",
-    "core/replica",
-    "sim",
-    "sim/walks",
-  ],
-  ["server/edge", "server/http", "server/redis", "server", "cluster/extremes", "client"],
-  ["cli", "server/merge-function", "server/cluster-file", "testing"],
-  ["server/storage", "server/system", "server/transport", "util", "cluster/torture", "sim/mutants"],
-  ["core", "core/membership", "core/cluster-log", "core/node", "core/jobs", "core/rpc", "core/ring"],
-  ["core/crdt"],
+  ["core/coordinator/", "core/agreement/", "core/feed/", "core/indexes/", "core/crdt/", "sim/"],
+  ["core/"],
+  ["server/storage/", "server/system/", "server/transport/", "testing/", "util/"],
+  ["server/", "cluster/"],
+  ["client/"],
+  [""],
 ];
 /** Long tests whose names begin so run first. They do the same each time, so a failure there is never a matter of luck. */
 const DETERMINISTIC = [
@@ -141,16 +130,15 @@ async function useBundles(): Promise<void> {
 
 /** One process runs whole folders: see run-files.ts. */
 async function runShort(): Promise<number> {
-  const others = [...new Set(sources.map((name) => dirname(name)))].filter((each) => !TOGETHER.flat().includes(each));
-  const groups = [...TOGETHER, ...others.map((folder) => [folder])]
-    .map((folders) => sources.filter((name) => folders.includes(dirname(name))))
-    .filter((names) => names.length > 0);
+  const groupOf = (name: string) => TOGETHER.find((starts) => starts.some((start) => name.startsWith(start)));
+  const groups = TOGETHER.map((starts) => sources.filter((name) => groupOf(name) === starts)).filter(
+    (names) => names.length > 0,
+  );
   const library = JSON.stringify(new URL("run-files.js", import.meta.url));
   const timesFile = join(scratch, "times");
   writeFileSync(timesFile, "");
   const entries = groups.map((names, index) => {
-    // Node's test runner starts files in the order of their names.
-    const entry = join(scratch, `${String(index).padStart(2, "0")}.mjs`);
+    const entry = join(scratch, `${index}.mjs`);
     const argv = JSON.stringify([names, `${entry}.note`, timesFile]);
     writeFileSync(entry, `import { runFiles } from ${library};\nawait runFiles(...${argv});\n`);
     return entry;
@@ -239,8 +227,7 @@ async function run(
   running: () => string[],
   output: number | "inherit" = "inherit",
 ): Promise<number> {
-  // By default Node leaves one core free, which is half of two.
-  const concurrency = `--test-concurrency=${availableParallelism()}`;
+  const concurrency = `--test-concurrency=${files.length}`;
   const isSimulation = files.includes(compiled(IN_IDLE_TIME));
   const otherNode = isSimulation ? SIMULATION_NODE : undefined;
   const flags = otherNode === undefined ? V8_FLAGS : [...GC_FLAGS, "--test-reporter=tap"];
