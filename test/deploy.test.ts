@@ -1,4 +1,5 @@
 /** The files in deploy/ are valid, fit together, and agree with the commands, ports and limits that they use. */
+
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -16,6 +17,7 @@ import { DEFAULT_LIMITS } from "../src/core/config/limits.js";
 import { parseClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { murmur, temporaryFolder } from "./cli/harness.js";
 import { pageText, ROOT } from "./pages.js";
+import { SLOW } from "./slow.js";
 
 /** A node ends at the latest this long after it was told to stop. */
 const STOP_SECONDS = (DEFAULT_LIMITS.drainMsMax + 2000) / 1000;
@@ -121,26 +123,30 @@ test("the health check of the image finds a node that listens on one address alo
   assert.equal(await isHealthy("{ host: 127.0.0.3 }"), false);
 });
 
-test("Kubernetes: git takes no key and no token after the steps, also without the .gitignore that npm drops", async (context) => {
-  if (spawnSync("git", ["--version"]).status !== 0) {
-    assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", "git is not installed");
-    return context.skip("git is not installed");
-  }
-  const folder = temporaryFolder();
-  cpSync(new URL("deploy/kubernetes", ROOT), folder, { recursive: true });
-  rmSync(join(folder, ".gitignore"));
-  const { code, stdout, stderr } = await murmur(["certs", "--config", join(folder, "cluster.yaml")]);
-  assert.equal(code, 0, stderr);
-  writeFileSync(join(folder, "metrics.token"), stdout);
-  const git = (...words: string[]) => spawnSync("git", words, { cwd: folder, encoding: "utf8" }).stdout;
-  git("init");
-  const taken = git("ls-files", "--others", "--exclude-standard").split("\n");
-  assert.deepEqual(
-    taken.filter((name) => /\.key$|token/.test(name)),
-    [],
-  );
-  assert.ok(taken.includes("cluster.yaml") && taken.includes("ca.crt"));
-});
+test(
+  "Kubernetes: git takes no key and no token after the steps, also without the .gitignore that npm drops",
+  SLOW,
+  async (context) => {
+    if (spawnSync("git", ["--version"]).status !== 0) {
+      assert.ok(process.env.MURMUR_REQUIRE_ALL !== "1", "git is not installed");
+      return context.skip("git is not installed");
+    }
+    const folder = temporaryFolder();
+    cpSync(new URL("deploy/kubernetes", ROOT), folder, { recursive: true });
+    rmSync(join(folder, ".gitignore"));
+    const { code, stdout, stderr } = await murmur(["certs", "--config", join(folder, "cluster.yaml")]);
+    assert.equal(code, 0, stderr);
+    writeFileSync(join(folder, "metrics.token"), stdout);
+    const git = (...words: string[]) => spawnSync("git", words, { cwd: folder, encoding: "utf8" }).stdout;
+    git("init");
+    const taken = git("ls-files", "--others", "--exclude-standard").split("\n");
+    assert.deepEqual(
+      taken.filter((name) => /\.key$|token/.test(name)),
+      [],
+    );
+    assert.ok(taken.includes("cluster.yaml") && taken.includes("ca.crt"));
+  },
+);
 
 test("Kubernetes: no rollout stops pods; restart.sh stops each when it may, and waits until it is back", () => {
   assert.match(pageText("deploy/kubernetes/murmur.yaml"), /^ {2}updateStrategy: \{ type: OnDelete \}$/m);

@@ -16,15 +16,16 @@ export interface FileTime {
 
 /**
  * `names` are those of sources below test/. Until this process ends, `noteFile` says where it is, in case it hangs.
- * `timesFile` gets a line of JSON with the time of each file.
+ * `timesFile` gets a line of JSON with the CPU time of each file, which does not count the waits for a shared core.
  */
 export async function runFiles(names: readonly string[], noteFile: string, timesFile: string): Promise<void> {
   process.once("exit", () => rmSync(noteFile, { force: true }));
   for (const name of names) {
     writeFileSync(noteFile, name);
-    const startedMs = performance.now();
+    const before = process.cpuUsage();
     await describe(name, async () => void (await import(`./${name.replace(/\.ts$/, ".js")}`)));
-    const time: FileTime = { name, seconds: (performance.now() - startedMs) / 1000 };
+    const { user, system } = process.cpuUsage(before);
+    const time: FileTime = { name, seconds: (user + system) / 1e6 };
     appendFileSync(timesFile, `${JSON.stringify(time)}\n`);
   }
   writeFileSync(noteFile, `a timer, socket or process that was left by one of ${names.join(", ")}`);

@@ -1,6 +1,7 @@
 /**
  * `npm test` runs every *.test.ts, or with --long every *.long.ts. The first long file that fails ends the run, unless
  * --keep-going is given. Their nodes and commands start from bundles, unless --unbundled is given.
+ * The short tests that slow.ts marks run with --all, in files that words select, and in CI.
  *
  * The list is made from the sources, so that compiled files of deleted tests do not run. A test that hangs is ended
  * after a time limit and named, and all processes that it started end with it.
@@ -109,6 +110,8 @@ if (sources.length === 0 || missing !== undefined) {
 const scratch = mkdtempSync(join(tmpdir(), "murmur-tests-"));
 process.once("exit", () => rmSync(scratch, { recursive: true, force: true }));
 let isInterrupted = false;
+const runsAll = isLong || only.length > 0 || process.argv.includes("--all") || process.env.MURMUR_REQUIRE_ALL === "1";
+if (!runsAll) process.env.MURMUR_ONLY_QUICK = "1";
 process.env.MURMUR_TEST_NODE_FLAGS ??= NO_GC_THREADS;
 if (isLong && !process.argv.includes("--unbundled")) await useBundles();
 const ending = new AbortController();
@@ -146,15 +149,17 @@ async function runShort(): Promise<number> {
   const notes = () => entries.map((entry) => `${entry}.note`).filter((note) => existsSync(note));
   const code = await run(entries, SHORT_MINUTES_MAX, () => notes().map((note) => readFileSync(note, "utf8")));
   const lines = readFileSync(timesFile, "utf8").split("\n").slice(0, -1);
-  showSlowest(lines.map((line) => JSON.parse(line) as FileTime));
+  showSlowest(
+    "slowest, by CPU time",
+    lines.map((line) => JSON.parse(line) as FileTime),
+  );
   return code;
 }
 
-function showSlowest(times: readonly FileTime[]): void {
+function showSlowest(title: string, times: readonly FileTime[]): void {
   const slowest = times.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
-  process.stderr.write(
-    `slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(", ")}\n`,
-  );
+  const list = slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(", ");
+  process.stderr.write(`${title}: ${list}\n`);
 }
 
 async function runLong(): Promise<number> {
@@ -186,7 +191,7 @@ async function runLong(): Promise<number> {
     process.stderr.write(`the ${title} took ${Math.round((performance.now() - startedMs) / 1000)} s\n`);
   }
   if (keepsGoing || failed.length === 0) await inIdleTime;
-  showSlowest(times);
+  showSlowest("slowest", times);
   // The end of a long output is what one reads, and often all that is kept.
   for (const failure of failures) process.stdout.write(`${failure.slice(0, FAILURE_LENGTH_MAX)}\n`);
   if (failed.length > 0) process.stderr.write(`failed: ${failed.join(", ")}\n`);

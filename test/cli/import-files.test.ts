@@ -1,4 +1,5 @@
 /** Files as spreadsheets, Windows and people save them: what `murmur import` makes of them, without a cluster. */
+
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import { gzipSync } from "node:zlib";
 import iconv from "iconv-lite";
 import { type RecordOptions, recordsOf } from "../../src/cli/import/records.js";
 import { openSource } from "../../src/cli/import/source.js";
+import { SLOW } from "../slow.js";
 import { temporaryFolder } from "./harness.js";
 
 const folder = temporaryFolder();
@@ -135,7 +137,7 @@ test("a record with a mistake is reported with its line, and the others are read
   assert.deepEqual([Object.keys(numbers.stored), numbers.troubles.length], [["7", "0.5"], 3]);
 });
 
-test("rows that are longer than what is parsed at once stay whole", async () => {
+test("rows that are longer than what is parsed at once stay whole", SLOW, async () => {
   const long = 'x,"y"\r\n'.repeat(15_000);
   const rows = Array.from({ length: 3000 }, (_, index) => `${index},"${index} ""quoted""\r\n"\r\n`).join("");
   const { stored, troubles } = await read(

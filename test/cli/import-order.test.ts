@@ -1,10 +1,12 @@
 /** `murmur import` with several batches under way: which batch must wait for another, and what a checkpoint may skip. */
+
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { ImportProgress } from "../../src/cli/import/progress.js";
 import { tokenOf } from "../../src/util/hash.js";
+import { SLOW } from "../slow.js";
 import { type BatchItem, FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
 
 const BATCH_RECORDS = 128;
@@ -79,7 +81,7 @@ test("no more records are under way than --concurrency allows", async (context) 
   assert.equal(furthest, 2);
 });
 
-test("at most 16,384 records are sent from the first one without an answer on", async (context) => {
+test("at most 16,384 records are sent from the first one without an answer on", SLOW, async (context) => {
   const last = 16_384 / BATCH_RECORDS;
   const { furthest } = await imported(context, { batches: last + 2, slow: 1, refused: last, concurrency: 4096 });
   assert.equal(furthest, last);
@@ -136,26 +138,30 @@ async function counting(context: TestContext) {
   return { checkpointFile: `${file}.murmur-import`, words, batches, scene, total };
 }
 
-test("a large file is sorted by token, and counts each record once when it is resumed within a window", async (context) => {
-  const { checkpointFile, words, batches, scene, total } = await counting(context);
-  scene.batchesMax = 30;
-  assert.notEqual((await murmur(words)).code, 0);
-  const { place, records } = JSON.parse(readFileSync(checkpointFile, "utf8"));
-  assert.deepEqual([place.line, records], [1153, 1152], "the checkpoint lies after the windows of 128 and 1,024");
-  assert.ok(total() > records);
-  scene.batchesMax = Number.POSITIVE_INFINITY;
-  const resumed = await murmur([...words, "--resume"]);
-  assert.deepEqual([resumed.code, JSON.parse(resumed.stdout).records, total()], [0, 12_000, 12_000]);
-  for (const keys of batches) {
-    const tokens = keys.map((key) => tokenOf(Buffer.from(key)));
-    assert.deepEqual(
-      tokens,
-      tokens.toSorted((a, b) => (a < b ? -1 : 1)),
-    );
-  }
-});
+test(
+  "a large file is sorted by token, and counts each record once when it is resumed within a window",
+  SLOW,
+  async (context) => {
+    const { checkpointFile, words, batches, scene, total } = await counting(context);
+    scene.batchesMax = 30;
+    assert.notEqual((await murmur(words)).code, 0);
+    const { place, records } = JSON.parse(readFileSync(checkpointFile, "utf8"));
+    assert.deepEqual([place.line, records], [1153, 1152], "the checkpoint lies after the windows of 128 and 1,024");
+    assert.ok(total() > records);
+    scene.batchesMax = Number.POSITIVE_INFINITY;
+    const resumed = await murmur([...words, "--resume"]);
+    assert.deepEqual([resumed.code, JSON.parse(resumed.stdout).records, total()], [0, 12_000, 12_000]);
+    for (const keys of batches) {
+      const tokens = keys.map((key) => tokenOf(Buffer.from(key)));
+      assert.deepEqual(
+        tokens,
+        tokens.toSorted((a, b) => (a < b ? -1 : 1)),
+      );
+    }
+  },
+);
 
-test("a checkpoint of an earlier release resumes with that release's batches", async (context) => {
+test("a checkpoint of an earlier release resumes with that release's batches", SLOW, async (context) => {
   const { checkpointFile, words, batches, scene } = await counting(context);
   scene.batchesMax = 1;
   await murmur(words);

@@ -1,4 +1,5 @@
 /** Readers that stop early, wait, are closed or see time pass, with a real node in this process. */
+
 import assert from "node:assert/strict";
 import { getEventListeners, once } from "node:events";
 import { Readable } from "node:stream";
@@ -8,6 +9,7 @@ import { type Bucket, MurmurClient, type WatchedChange } from "../../src/client/
 import { REAL_WORLD } from "../../src/client/world.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
+import { SLOW } from "../slow.js";
 import { SimWorld } from "./sim-world.js";
 
 const READERS_MAX = 70;
@@ -48,7 +50,7 @@ async function next(watch: AsyncGenerator<WatchedChange, void>, count = 1): Prom
 
 const namesOf = (prefix: string, count: number) => Array.from({ length: count }, (_, index) => `${prefix}${index}`);
 
-test("a job that handles a few changes in each run gets through a feed and a listing", async () => {
+test("a job that handles a few changes in each run gets through a feed and a listing", SLOW, async () => {
   for (const name of ["plain", "rows"]) {
     const bucket = node.db.bucket(name);
     const before = await cursorOf(bucket);
@@ -91,7 +93,7 @@ test("readers that wait take no connection or place from other calls", async (co
   await untilReaders(0);
 });
 
-test("more watches of rows than a node takes readers share one, which ends with their streams", async () => {
+test("more watches of rows than a node takes readers share one, which ends with their streams", SLOW, async () => {
   const rows = node.db.bucket("rows");
   const rooms = namesOf("room", READERS_MAX + 10);
   const seen: unknown[] = [];

@@ -1,4 +1,5 @@
 /** The client and the command in a program whose node:http is wrapped, with a real node in this process. */
+
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -6,10 +7,11 @@ import { promisify } from "node:util";
 import { writeTokens } from "../../src/testing/tokens.js";
 import { temporaryFolder } from "../cli/harness.js";
 import { startOneNode } from "../one-node.js";
+import { SLOW } from "../slow.js";
 
 const PROGRAM = fileURLToPath(new URL("./instrumented-program.js", import.meta.url));
 
-test("conditions, types and tokens arrive under OpenTelemetry's HTTP instrumentation", async (context) => {
+test("conditions, types and tokens arrive under OpenTelemetry's HTTP instrumentation", SLOW, async (context) => {
   const { file, tokens } = writeTokens(temporaryFolder(), { program: ["admin"] });
   const node = await startOneNode(`security: { tokensFile: ${JSON.stringify(file)} }`);
   context.after(() => node.stop());

@@ -4,11 +4,13 @@
  * Where a call's result depends on what the option asks for, the option changes the request or is refused. Elsewhere the
  * call is served. This file has its own tables of both, so that it does not just repeat those of the client.
  */
+
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { after, before, test } from "node:test";
 import { BadRequestError, type Bucket, MurmurClient } from "../../src/client/client.js";
 import { forgetWarnings, OPTION_NAMES } from "../../src/client/option-checks.js";
+import { SLOW } from "../slow.js";
 import { type Asked, CONTEXT, FakeCluster, problem, reply } from "./fake-cluster.js";
 
 /** What options ask for. `harmless`: no result depends on it, in a call that does not take it. */
@@ -251,7 +253,7 @@ test("the tables have each option and each call of the client", () => {
 });
 
 for (const [call, [matters, run]] of Object.entries(CALLS)) {
-  test(`each option of ${call} works, is harmless, or is refused`, async () => {
+  test(`each option of ${call} works, is harmless, or is refused`, SLOW, async () => {
     assert.deepEqual(await mistakesOf(matters, (options) => run(db.bucket("b"), options, db)), []);
   });
 }

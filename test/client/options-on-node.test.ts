@@ -1,4 +1,5 @@
 /** Conditions, prefixes, plain values and deletes of all cells, with a real node in this process. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,6 +12,7 @@ import { type RunningNode, type StartOutcome, startNode } from "../../src/server
 import { freePorts } from "../../src/testing/processes.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
+import { SLOW } from "../slow.js";
 import { FakeCluster, problem, reply } from "./fake-cluster.js";
 
 const BUCKETS = `
@@ -137,7 +139,7 @@ test("countCells adds up the counts of several requests", () =>
     assert.equal(await client.bucket("b").countCells("k"), 42);
   }));
 
-test("deleteAllCells deletes all cells of each type, and deleteCells one page", async () => {
+test("deleteAllCells deletes all cells of each type, and deleteCells one page", SLOW, async () => {
   const sorts = Array.from({ length: 230 }, (_, index) => String(1000 + index));
   for (const name of Object.keys(WRITES) as (keyof typeof WRITES)[]) {
     const bucket = db.bucket(name);

@@ -1,4 +1,5 @@
 /** The expiry of agreed values, in simulated clusters whose clocks differ and jump. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReadOutcome } from "../../../src/core/coordinator/coordinator.js";
@@ -14,6 +15,7 @@ import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { below, between, happens, pick } from "../../../src/util/seeded-random.js";
 import { SEED } from "../../seed.js";
+import { SLOW } from "../../slow.js";
 import { FeedCluster, Follower } from "../feed/feed-cluster.js";
 import { putOf } from "../indexed-cluster.js";
 import { LIMITS, rowsOfAll } from "../replica/tombstone-cluster.js";
@@ -245,7 +247,7 @@ function walk(seed: string): number {
   return checker.expiries.size;
 }
 
-test("in random walks with jumping clocks, values expire on time and never come back", () => {
+test("in random walks with jumping clocks, values expire on time and never come back", SLOW, () => {
   let expiries = 0;
   for (let index = 0; index < WALKS; index++) expiries += walk(`${SEED}/${index}`);
   assert.ok(expiries > WALKS, `only ${expiries} expiries were seen`);

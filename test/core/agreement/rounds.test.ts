@@ -1,4 +1,5 @@
 /** How many rounds and messages agreed writes take, also between distant nodes. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
@@ -6,6 +7,7 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Topology } from "../../../src/core/ring/topology.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
 import { topologiesOfChange } from "../../../src/sim/topologies.js";
+import { SLOW } from "../../slow.js";
 import { BusyCluster, HOT, idOf } from "./busy-cluster.js";
 import { kindOf, putOf, QUORUM } from "./transactions/transaction-cluster.js";
 
@@ -21,7 +23,7 @@ test("a slow round is waited for", () => {
   assert.deepEqual([countOf(messages, "prepare"), countOf(messages, "accept")], [0, 2]);
 });
 
-test("a write through a distant node does not starve, with an id, without, or in a transaction", () => {
+test("a write through a distant node does not starve, with an id, without, or in a transaction", SLOW, () => {
   const cluster = new BusyCluster();
   const [near, , far] = cluster.owners;
   cluster.network.distanceMs = (from, to) => (from === far || to === far ? 20 : 0);

@@ -1,7 +1,9 @@
 /** Raft is safe in random walks, calm when it should be, and each of its guards is needed. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Raft } from "../../../src/core/cluster-log/raft.js";
+import { SLOW } from "../../slow.js";
 import { mutatedRaft, RAFT_MUTANTS } from "./raft-mutants.js";
 import { Group, walk } from "./walk.js";
 
@@ -15,7 +17,7 @@ function founded(): Group {
   return group;
 }
 
-test("no walk violates safety, each ends with a leader, and walks get somewhere", () => {
+test("no walk violates safety, each ends with a leader, and walks get somewhere", SLOW, () => {
   const groups = Array.from({ length: WALKS }, (_, seed) => walk(seed));
   for (const [seed, { violation }] of groups.entries()) assert.equal(violation, undefined, `seed ${seed}`);
   assert.ok(groups.filter(({ committed, reads }) => committed.length > 5 && reads > 0).length > WALKS / 4);

@@ -1,4 +1,5 @@
 /** Hedged reads on virtual time: replicas that stall or are sometimes slow, budgets, cancelled calls. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { DEFAULT_HEDGE, type Hedge } from "../../../src/core/config/cluster.js";
@@ -6,6 +7,7 @@ import { parseHedgePolicy } from "../../../src/core/config/hedge-policy.js";
 import type { ReadOutcome, ReadRequest } from "../../../src/core/coordinator/coordinator.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { SLOW } from "../../slow.js";
 
 const DEADLINE_MS = 2000;
 
@@ -89,19 +91,23 @@ function report(context: TestContext, neverMs: number, { p999Ms, extra }: { p999
 
 const PLENTY = { reads: 20_000, everyMs: 1 };
 
-test("a replica that stalls 15 % of the time hardly changes the p99.9, at the cost of a few extra reads; without hedging it does", (context) => {
-  const results = ["never", "max(p95,2ms)"].map((text) => {
-    const cluster = clusterOf();
-    stall(cluster, "n2", 20);
-    const sorted = load(cluster, { ...PLENTY, hedge: hedgeOf(text) });
-    return { p999Ms: at(sorted, 0.999), extra: hedgesOf(cluster, "sent") / PLENTY.reads };
-  });
-  const [never, hedged] = results as [(typeof results)[0], (typeof results)[0]];
-  assert.equal(never.extra, 0);
-  report(context, never.p999Ms, hedged);
-  assert.ok(hedged.p999Ms < 10, `hedged p99.9 is ${hedged.p999Ms} ms`);
-  assert.ok(hedged.extra < 0.02, `${hedged.extra} extra`);
-});
+test(
+  "a replica that stalls 15 % of the time hardly changes the p99.9, at the cost of a few extra reads; without hedging it does",
+  SLOW,
+  (context) => {
+    const results = ["never", "max(p95,2ms)"].map((text) => {
+      const cluster = clusterOf();
+      stall(cluster, "n2", 20);
+      const sorted = load(cluster, { ...PLENTY, hedge: hedgeOf(text) });
+      return { p999Ms: at(sorted, 0.999), extra: hedgesOf(cluster, "sent") / PLENTY.reads };
+    });
+    const [never, hedged] = results as [(typeof results)[0], (typeof results)[0]];
+    assert.equal(never.extra, 0);
+    report(context, never.p999Ms, hedged);
+    assert.ok(hedged.p999Ms < 10, `hedged p99.9 is ${hedged.p999Ms} ms`);
+    assert.ok(hedged.extra < 0.02, `${hedged.extra} extra`);
+  },
+);
 
 test("with a fixed time as policy, a spare is asked after that time", () => {
   const cluster = clusterOf();
@@ -111,7 +117,7 @@ test("with a fixed time as policy, a spare is asked after that time", () => {
   assert.ok(slowestMs >= 10 && slowestMs < 15, `${slowestMs} ms`);
 });
 
-test("if one answer in fifty is late by 100 ms, the p99.9 is a fraction of that without hedging", (context) => {
+test("if one answer in fifty is late by 100 ms, the p99.9 is a fraction of that without hedging", SLOW, (context) => {
   const results = ["never", "max(p95,2ms)"].map((text) => {
     const cluster = clusterOf();
     let frames = 0;

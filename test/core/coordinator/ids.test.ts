@@ -1,4 +1,5 @@
 /** Changes with an id, on virtual time: sent again to any node, during any fault, each counts once. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
@@ -11,6 +12,7 @@ import { ALL_ROWS, stateOfRecord } from "../../../src/core/replica/rows.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
+import { SLOW } from "../../slow.js";
 
 const KEY = utf8("ada");
 /** Ids are kept for one second, and removed 700 ms after the owners first agree, at the earliest. */
@@ -90,7 +92,7 @@ test("another operation with the same id is refused by every node", () => {
   assert.equal(countAt(cluster, "n1"), 5);
 });
 
-test("a change counts exactly once, even if its owner crashes before, during or after its commit", () => {
+test("a change counts exactly once, even if its owner crashes before, during or after its commit", SLOW, () => {
   for (let afterMs = 0; afterMs < 30; afterMs += 2.5) {
     const cluster = clusterOf("counter", `dies after ${afterMs}`, { commitMs: 8 });
     const owners = ownersOf(cluster);
@@ -286,7 +288,7 @@ test("no id is removed while one owner is down", () => {
   assert.equal(countAt(cluster, "n1"), 40);
 });
 
-test("a counter in use stays exact while its ids are removed and owners restart", () => {
+test("a counter in use stays exact while its ids are removed and owners restart", SLOW, () => {
   for (let seed = 0; seed < 3; seed++) {
     const cluster = clusterOf("counter", `in use ${seed}`, { limits: FORGETFUL, commitMs: 5 });
     let deleted = 0;

@@ -1,4 +1,5 @@
 /** The read and write paths on virtual time: a whole cluster, no socket, no sleep. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
@@ -10,6 +11,7 @@ import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster
 import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
+import { SLOW } from "../../slow.js";
 
 const KEY = utf8("ada");
 const DEADLINE_MS = 2000;
@@ -211,7 +213,7 @@ test("a write after one from a clock that was ahead is seen: it is superseded, s
   for (const id of cluster.ids) assert.equal(textOf(get(cluster, id, "QUORUM")), "later");
 });
 
-test("a write is never hidden by an earlier acknowledged one that some owners missed", () => {
+test("a write is never hidden by an earlier acknowledged one that some owners missed", SLOW, () => {
   // Found by a random search: Z was stamped again above the first superseding stamp alone, and lay between Y and X.
   for (let round = 0; round < 20; round++) {
     const cluster = new SimCluster({ seed: `buried ${round}`, nodes: 5, limits: { syncIntervalMs: 3_000_000 } });

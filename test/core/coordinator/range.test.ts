@@ -22,6 +22,7 @@ import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster
 import { bytesToMapKey, compareBytes, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
 import { below, happens, pick, SeededRandom } from "../../../src/util/seeded-random.js";
+import { SLOW } from "../../slow.js";
 import { messageIn } from "./datacenter-cluster.js";
 
 const DEADLINE_MS = 1000;
@@ -356,7 +357,7 @@ function slowModel(cluster: SimCluster): Map<string, Register> {
   return new Map(cells.map(({ sort, state }) => [Buffer.from(sort).toString(), state]));
 }
 
-test("a range at ALL returns the same as a slow merge of all disks, whatever the owners differ in", () => {
+test("a range at ALL returns the same as a slow merge of all disks, whatever the owners differ in", SLOW, () => {
   const numbers = fc.record({ seed: fc.nat(), steps: fc.nat({ max: 40 }), cellsMax: fc.integer({ min: 1, max: 12 }) });
   fc.assert(
     fc.property(numbers, ({ seed, steps, cellsMax }) => {

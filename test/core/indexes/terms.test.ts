@@ -1,4 +1,5 @@
 /** The definitions of indexes, and that terms and bounds agree with a slow model which knows only the values. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -23,6 +24,7 @@ import {
   termOf,
 } from "../../../src/core/indexes/terms.js";
 import { type Tuple, tuplesOf } from "../../../src/core/indexes/tuples.js";
+import { SLOW } from "../../slow.js";
 import "../../seed.js";
 
 const RUNS = { numRuns: 1500 };
@@ -74,7 +76,7 @@ test("terms order as their values do, field by field, whatever is stored behind 
   fc.assert(property, RUNS);
 });
 
-test("the bounds of a query have every value that matches, and others only beside a long text", () => {
+test("the bounds of a query have every value that matches, and others only beside a long text", SLOW, () => {
   const maybe = <Value>(drawn: fc.Arbitrary<Value>) => fc.option(drawn, { nil: undefined, freq: 2 });
   const ranges: fc.Arbitrary<IndexQuery> = fc.oneof(
     fc.record({ from: maybe(texts), to: maybe(texts), prefix: maybe(texts) }),

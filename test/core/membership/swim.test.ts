@@ -1,10 +1,12 @@
 /** Failure detection in a small simulated cluster: by the common table of members, and by each node's own pings. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Flock, type FlockOptions } from "../../../bench/membership/simulated-members.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { encodeTable, type MemberStatus } from "../../../src/core/membership/member-table.js";
 import { NO_BYTES } from "../../../src/util/bytes.js";
+import { SLOW } from "../../slow.js";
 
 function flockOf(options: Partial<FlockOptions> = {}): Flock {
   const flock = new Flock({ nodes: 5, seed: "swim", ...options });
@@ -127,7 +129,7 @@ test("a node that hears nothing for a while suspects itself first, and no other 
   assert.ok(flock.isWhole());
 });
 
-test("with a tenth of all packets lost, no node is taken for dead", () => {
+test("with a tenth of all packets lost, no node is taken for dead", SLOW, () => {
   const flock = flockOf({ nodes: 10, weather: { lossRate: 0.1 } });
   flock.run(60_000);
   assert.equal(flock.sum("murmur_members_dead_total"), 0);
@@ -148,7 +150,7 @@ test("the ready partitions that a peer reported count until the table of members
   assert.deepEqual(peers.readyPartitionsAnsweredBy("n2"), [Buffer.of(0)]);
 });
 
-test("what a node sends does not grow with the cluster", () => {
+test("what a node sends does not grow with the cluster", SLOW, () => {
   const bytesPerSecond = [10, 40].map((nodes) => {
     const flock = flockOf({ nodes });
     flock.run(60_000);
@@ -169,20 +171,24 @@ test("a run is a function of its seed", () => {
   assert.deepEqual(sent[0], sent[1]);
 });
 
-test("a node that was paused for minutes notices within seconds that a peer has crashed meanwhile, though it reads old answers first", () => {
-  for (let round = 0; round < 20; round += 3) {
-    // With these delays an answer is mostly on its way.
-    const flock = flockOf({ nodes: 3, seed: `slept ${round}`, weather: { delayMsMin: 200, delayMsMax: 300 } });
-    flock.run(50 * round);
-    flock.pause("n1", true);
-    flock.run(1000);
-    flock.of("n3").clock.stop();
-    flock.network.detach("n3", true);
-    flock.run(600_000);
-    flock.pause("n1", false);
-    assert.ok(flock.runUntil(() => !isAliveAt(flock, "n1", "n3"), 10_000) !== undefined, `round ${round}`);
-  }
-});
+test(
+  "a node that was paused for minutes notices within seconds that a peer has crashed meanwhile, though it reads old answers first",
+  SLOW,
+  () => {
+    for (let round = 0; round < 20; round += 3) {
+      // With these delays an answer is mostly on its way.
+      const flock = flockOf({ nodes: 3, seed: `slept ${round}`, weather: { delayMsMin: 200, delayMsMax: 300 } });
+      flock.run(50 * round);
+      flock.pause("n1", true);
+      flock.run(1000);
+      flock.of("n3").clock.stop();
+      flock.network.detach("n3", true);
+      flock.run(600_000);
+      flock.pause("n1", false);
+      assert.ok(flock.runUntil(() => !isAliveAt(flock, "n1", "n3"), 10_000) !== undefined, `round ${round}`);
+    }
+  },
+);
 
 test("a member can refute a suspicion of its highest possible version", () => {
   const flock = flockOf();

@@ -1,4 +1,5 @@
 /** A node that stops in order, while clients of the others write. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_LIMITS, type Level } from "../../../src/core/config/limits.js";
@@ -9,6 +10,7 @@ import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster
 import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
+import { SLOW } from "../../slow.js";
 
 const PUT: Op = { kind: "put", contentType: "", value: utf8("1"), expiresAtMs: undefined };
 const OPS: Readonly<Record<string, Op>> = {
@@ -86,7 +88,7 @@ const singly = (cluster: SimCluster, bucket: string, level?: Level) =>
 const unknownOf = (failures: readonly Failure[]) => failures.flatMap((it) => (it.mayHaveApplied ? it.detail : []));
 
 for (const bucket of Object.keys(OPS)) {
-  test(`no write of a bucket "${bucket}" is unknown when an owner stops`, () => {
+  test(`no write of a bucket "${bucket}" is unknown when an owner stops`, SLOW, () => {
     const cluster = clusterOf();
     const failures = failuresAroundStop(cluster, singly(cluster, bucket));
     assert.deepEqual(unknownOf(failures), []);
@@ -127,7 +129,7 @@ test("a distant proposer that stops is waited for, so that an unmet condition is
   assert.deepEqual(unknownOf(failuresAroundStop(cluster, keysOf(cluster).map(ifAbsent), 2000)), []);
 });
 
-test("peers of an earlier release get time for their writes too", () => {
+test("peers of an earlier release get time for their writes too", SLOW, () => {
   const cluster = clusterOf();
   for (const id of cluster.ids) if (id !== LEAVER) cluster.network.lacking.set(id, ["stopping"]);
   assert.deepEqual(

@@ -11,6 +11,7 @@ import { SimRandom } from "../../../src/sim/random.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { below } from "../../../src/util/seeded-random.js";
+import { SLOW } from "../../slow.js";
 
 /** All rows of a node, as one text. */
 function dumpOf(cluster: SimCluster, node: string): string {
@@ -114,56 +115,64 @@ function refill(cluster: SimCluster, meanwhile = () => {}): number {
   return cluster.network.statistics.sent - before;
 }
 
-test("a wiped node fetches each row once without lists of them, and from nodes of earlier releases with lists", () => {
-  const cluster = filled(2000, "fetched");
-  cluster.run(5000);
-  const searchedRows = (work: () => void) => {
-    let rows = 0;
-    for (const disk of [cluster.disk("n1"), cluster.disk("n3")]) {
-      disk.read = (key) => {
-        rows += key.startsWith("\u0001") ? 1 : 0;
-        return SimDisk.prototype.read.call(disk, key);
-      };
-    }
-    work();
-    return rows;
-  };
-  assert.equal(
-    searchedRows(() => refill(cluster)),
-    0,
-    "no row is searched for by its key",
-  );
-  assert.equal(movedRows(cluster), 2000);
-  assert.ok(areEqual(cluster));
-  for (const peer of ["n1", "n3"]) cluster.network.lacking.set(peer, ["fetch"]);
-  assert.ok(searchedRows(() => refill(cluster)) >= 2000);
-  assert.ok(areEqual(cluster));
-});
+test(
+  "a wiped node fetches each row once without lists of them, and from nodes of earlier releases with lists",
+  SLOW,
+  () => {
+    const cluster = filled(2000, "fetched");
+    cluster.run(5000);
+    const searchedRows = (work: () => void) => {
+      let rows = 0;
+      for (const disk of [cluster.disk("n1"), cluster.disk("n3")]) {
+        disk.read = (key) => {
+          rows += key.startsWith("\u0001") ? 1 : 0;
+          return SimDisk.prototype.read.call(disk, key);
+        };
+      }
+      work();
+      return rows;
+    };
+    assert.equal(
+      searchedRows(() => refill(cluster)),
+      0,
+      "no row is searched for by its key",
+    );
+    assert.equal(movedRows(cluster), 2000);
+    assert.ok(areEqual(cluster));
+    for (const peer of ["n1", "n3"]) cluster.network.lacking.set(peer, ["fetch"]);
+    assert.ok(searchedRows(() => refill(cluster)) >= 2000);
+    assert.ok(areEqual(cluster));
+  },
+);
 
-test("a fetch leaves out a damaged row and may lose its source, while clients write, and still all rows arrive", () => {
-  const cluster = filled(2000, "disturbed");
-  const rows = cluster.storage("n1").scan(Uint8Array.of(1), Uint8Array.of(2), 2000);
-  for (const [index, node] of ["n1", "n3"].entries()) {
-    cluster.disk(node).flip(rows[100 + 200 * index]?.key as Uint8Array, 8 * 37);
-    cluster.disk(node).damage(rows[700 + 300 * index]?.key as Uint8Array);
-  }
-  let count = 0;
-  let isCut = false;
-  refill(cluster, () => {
-    if (count++ % 10 === 0) put(cluster, "n1", `key ${count % 2500}`, "second");
-    if (isCut || cluster.member("n2").describe().rows < 500) return;
-    isCut = true;
-    cluster.network.partition([["n1", "n3"], ["n2"]]);
-    cluster.run(DEFAULT_LIMITS.syncDeadlineMs);
-    cluster.network.heal();
-  });
-  cluster.run(5000);
-  const [source, filledAgain] = ["n1", "n2"].map((id) => cluster.member(id).describe().rows);
-  assert.deepEqual([isCut, filledAgain, cluster.member("n2").treeFault()], [true, source, undefined]);
-  for (const { key, value } of cluster.storage("n2").scan(Uint8Array.of(1), Uint8Array.of(2), 3000)) {
-    assert.ok(isSoundRecord(key, value) && /(first|second)$/.test(Buffer.from(value).toString()));
-  }
-});
+test(
+  "a fetch leaves out a damaged row and may lose its source, while clients write, and still all rows arrive",
+  SLOW,
+  () => {
+    const cluster = filled(2000, "disturbed");
+    const rows = cluster.storage("n1").scan(Uint8Array.of(1), Uint8Array.of(2), 2000);
+    for (const [index, node] of ["n1", "n3"].entries()) {
+      cluster.disk(node).flip(rows[100 + 200 * index]?.key as Uint8Array, 8 * 37);
+      cluster.disk(node).damage(rows[700 + 300 * index]?.key as Uint8Array);
+    }
+    let count = 0;
+    let isCut = false;
+    refill(cluster, () => {
+      if (count++ % 10 === 0) put(cluster, "n1", `key ${count % 2500}`, "second");
+      if (isCut || cluster.member("n2").describe().rows < 500) return;
+      isCut = true;
+      cluster.network.partition([["n1", "n3"], ["n2"]]);
+      cluster.run(DEFAULT_LIMITS.syncDeadlineMs);
+      cluster.network.heal();
+    });
+    cluster.run(5000);
+    const [source, filledAgain] = ["n1", "n2"].map((id) => cluster.member(id).describe().rows);
+    assert.deepEqual([isCut, filledAgain, cluster.member("n2").treeFault()], [true, source, undefined]);
+    for (const { key, value } of cluster.storage("n2").scan(Uint8Array.of(1), Uint8Array.of(2), 3000)) {
+      assert.ok(isSoundRecord(key, value) && /(first|second)$/.test(Buffer.from(value).toString()));
+    }
+  },
+);
 
 test("a ready node that lacks most rows gets them once, also if its peers notice it first", () => {
   const cluster = new SimCluster({ seed: "behind", partitions: 16, limits: { hintRowsMax: 0 } });
@@ -203,7 +212,7 @@ function putCell(cluster: SimCluster, key: string, sort: string, value: string):
   cluster.member("n1").write({ ...cell, op, context: EMPTY_CONTEXT, level: "ONE", deadlineMs: 1000 }, () => {});
 }
 
-test("a wiped node gets all cells of a key, though one message cannot list them and new writes come", () => {
+test("a wiped node gets all cells of a key, though one message cannot list them and new writes come", SLOW, () => {
   const cluster = withWideRow("wide and wiped");
   cluster.crash("n2");
   cluster.wipe("n2");
@@ -213,7 +222,7 @@ test("a wiped node gets all cells of a key, though one message cannot list them 
   assert.ok(areEqual(cluster));
 });
 
-test("differing cells of such a key are found wherever they are, and no others are moved", () => {
+test("differing cells of such a key are found wherever they are, and no others are moved", SLOW, () => {
   const cluster = withWideRow("wide and apart");
   cluster.network.partition([["n1", "n2"], ["n3"]]);
   for (const index of [0, 700, CELLS - 1]) putCell(cluster, "wide", `cell ${index}`, "second");
@@ -295,7 +304,7 @@ test("a sync without differences costs the same for many rows as for few", () =>
   assert.ok(Math.abs(many - few) < few * 0.05, `${few} frames a minute at 10 keys, ${many} at 1,000`);
 });
 
-test("few differences among many rows cost few messages", () => {
+test("few differences among many rows cost few messages", SLOW, () => {
   const cluster = filled(3000, "few");
   cluster.run(10_000);
   cluster.network.partition([["n1", "n2"], ["n3"]]);
@@ -368,7 +377,7 @@ test("a node that was down gets each row once, not from every peer", () => {
   assert.equal(movedRows(cluster) - before, 200);
 });
 
-test("a sync finds all differences with few leaves in the hash trees as well as with many", () => {
+test("a sync finds all differences with few leaves in the hash trees as well as with many", SLOW, () => {
   for (const treeLeavesMax of [1, 16, 65_536]) {
     const cluster = new SimCluster({ seed: "leaves", partitions: 4, limits: { treeLeavesMax, syncBlockRowsMax: 8 } });
     cluster.startAll();

@@ -1,4 +1,5 @@
 /** Tombstone collection in a store with many deletes and expiring values, on virtual time. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { changeIdOf } from "../../../src/core/coordinator/update.js";
@@ -7,19 +8,24 @@ import { KNOWN_CHANGE_BYTES } from "../../../src/core/crdt/known-changes.js";
 import type { Row } from "../../../src/core/ports.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { SLOW } from "../../slow.js";
 import { clusterOf, DELETE, putOf, readOf, rowsOf, write } from "../replica/tombstone-cluster.js";
 
-test("when more rows expire than regular slices could collect, slices come sooner, and the store does not grow", () => {
-  const limits = { reapIntervalMs: 1000, scanRowsMax: 16 };
-  const cluster = clusterOf({ seed: "dying", nodes: 3, partitions: 4, limits });
-  // In regular slices each owner would check 16 rows a second, and 40 come.
-  for (let count = 0; count < 1200; count++) {
-    assert.ok(write(cluster, "n1", `key ${count}`, putOf("brief", cluster.clock.wallMs() + 100)).ok);
-    cluster.run(25);
-  }
-  const rows = rowsOf(cluster, "n2");
-  assert.ok(rows < 400, `${rows} rows`);
-});
+test(
+  "when more rows expire than regular slices could collect, slices come sooner, and the store does not grow",
+  SLOW,
+  () => {
+    const limits = { reapIntervalMs: 1000, scanRowsMax: 16 };
+    const cluster = clusterOf({ seed: "dying", nodes: 3, partitions: 4, limits });
+    // In regular slices each owner would check 16 rows a second, and 40 come.
+    for (let count = 0; count < 1200; count++) {
+      assert.ok(write(cluster, "n1", `key ${count}`, putOf("brief", cluster.clock.wallMs() + 100)).ok);
+      cluster.run(25);
+    }
+    const rows = rowsOf(cluster, "n2");
+    assert.ok(rows < 400, `${rows} rows`);
+  },
+);
 
 test("tombstones behind an unreadable row are collected", () => {
   const cluster = clusterOf({ seed: "unreadable", nodes: 3, partitions: 1 });
@@ -36,7 +42,7 @@ test("tombstones behind an unreadable row are collected", () => {
   for (const other of others) assert.equal(rowsOf(cluster, other), 0);
 });
 
-test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends no node", () => {
+test("a flipped bit anywhere in an agreed tombstone with an idempotency key ends no node", SLOW, () => {
   const deleted = () => {
     const cluster = clusterOf({ seed: "flipped", partitions: 1, bucket: { isAgreed: true } });
     const request = { bucket: "b", key: utf8("k"), context: EMPTY_CONTEXT, level: "QUORUM", deadlineMs: 1000 } as const;

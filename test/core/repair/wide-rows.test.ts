@@ -1,4 +1,5 @@
 /** The ways in which a wide row travels between nodes, and how many bytes each of them sends. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Limits } from "../../../src/core/config/limits.js";
@@ -12,6 +13,7 @@ import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster
 import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { bytesToMapKey, equalBytes, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
+import { SLOW } from "../../slow.js";
 
 const CELLS = 4000;
 const KEY = utf8("wide");
@@ -159,7 +161,7 @@ const INTERRUPTIONS: Record<string, (cluster: SimCluster) => void> = {
 };
 
 for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
-  test(`a refill goes on where it was, when again and again ${name}`, () => {
+  test(`a refill goes on where it was, when again and again ${name}`, SLOW, () => {
     const row = new WideRow({ limits: { syncIntervalMs: 500 } });
     const isReady = () => row.cluster.member("n3").describe().rebuilding === 0;
     const cost = row.costOf(() => {
@@ -332,7 +334,7 @@ test("one session finds all differences, also where they fill more than a page",
   );
 });
 
-test("a cell that has disappeared from the disk comes back, though clients never stop writing to its row", () => {
+test("a cell that has disappeared from the disk comes back, though clients never stop writing to its row", SLOW, () => {
   const row = new WideRow({ limits: { scrubIntervalMs: 1000, scanRowsMax: 16, upkeepRestMsMax: 1 } });
   const { cluster } = row;
   row.missAtN3([sortOf(CELLS - 1)]);

@@ -2,6 +2,7 @@
  * Merkle trees against sums over all stored rows, after any sequence of writes, removals, failed commits, damage,
  * repairs, snapshots and restarts.
  */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -20,6 +21,7 @@ import { readSlice } from "../../../src/core/replica/slice.js";
 import { Turn } from "../../../src/core/turn.js";
 import { SimStorage } from "../../../src/sim/storage.js";
 import { bytesToMapKey } from "../../../src/util/bytes.js";
+import { SLOW } from "../../slow.js";
 
 import { Bench, filled, KEY_MAX, LIMITS, OWNERS, rowOf, rowsReadAtStart } from "./merkle-bench.js";
 
@@ -73,7 +75,7 @@ function take(bench: Bench, deed: Step): void {
   }
 }
 
-test("the trees are the sums of the stored rows after any sequence of events", () => {
+test("the trees are the sums of the stored rows after any sequence of events", SLOW, () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120, size: "max" }), (steps) => {
       const bench = new Bench();

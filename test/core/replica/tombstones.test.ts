@@ -1,10 +1,12 @@
 /** Tombstone collection in a simulated cluster. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import type { NodeId } from "../../../src/core/ports.js";
 import { CALM } from "../../../src/sim/transport.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { SLOW } from "../../slow.js";
 
 import { clusterOf, DELETE, putOf, readOf, rowsOf, rowsOfAll, WAIT_MS, write } from "./tombstone-cluster.js";
 
@@ -30,7 +32,7 @@ test("an expired value is collected like a tombstone, and one that has not expir
   assert.equal(readOf(cluster, "n2", "long"), "y");
 });
 
-test("a key that is created again keeps its value, whenever that happens", () => {
+test("a key that is created again keeps its value, whenever that happens", SLOW, () => {
   for (let afterMs = 0; afterMs < 3000; afterMs += 37) {
     const cluster = clusterOf({ seed: `anew ${afterMs}` });
     // With slow messages, some keys are written between the last vote and the deletion.

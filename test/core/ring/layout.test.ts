@@ -1,4 +1,5 @@
 /** Layouts: the rules that always hold, and loads and moves compared with the best possible ones. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -12,6 +13,7 @@ import {
   type LayoutMember,
   type LayoutSpec,
 } from "../../../src/core/ring/layout.js";
+import { SLOW } from "../../slow.js";
 import { bestLoad, fewestMoves, loadsOf, movesBetween, rackOf, sumOf } from "./ideal.js";
 
 /** Members m000, m001, … dealt over racks r0, r1, … */
@@ -188,7 +190,7 @@ function checkBalance(layout: Layout, replicas: number): void {
   }
 }
 
-test("a layout of 65,536 partitions on 1,000 members is balanced and quick, also after a join", () => {
+test("a layout of 65,536 partitions on 1,000 members is balanced and quick, also after a join", SLOW, () => {
   const spec = specOf(membersOf(1000, 10), 3, 65_536);
   const startedUs = process.cpuUsage();
   const layout = layoutOf(undefined, spec);

@@ -2,17 +2,19 @@
  * Thousands of requests of garbage: each is answered by a documented refusal, or its connection is closed. There is
  * never an internal error, and the server survives.
  */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 import { HttpGarbage, verdictOn } from "../../cluster/torture/garbage-http.js";
 import { SEED } from "../../seed.js";
+import { SLOW } from "../../slow.js";
 import { startEdge } from "./harness.js";
 
 const REQUESTS = process.env.MURMUR_REQUIRE_ALL === "1" ? 4000 : 1000;
 const AT_ONCE = 32;
 
-test(`${REQUESTS} pieces of garbage are refused, and the server survives`, async () => {
+test(`${REQUESTS} pieces of garbage are refused, and the server survives`, SLOW, async () => {
   const edge = await startEdge({ limits: { drainMsMax: 10 } });
   const garbage = new HttpGarbage(new SeededRandom(SEED));
   // Sends one piece and ends the sending side, so that the node does not wait for missing bytes.

@@ -1,4 +1,5 @@
 /** GET /v1/buckets/{bucket}/keys: pages of keys. */
+
 import assert from "node:assert/strict";
 import { after, before, beforeEach, test } from "node:test";
 import fc from "fast-check";
@@ -8,6 +9,7 @@ import { readPageToken } from "../../../src/server/http/routes/list.js";
 import { NO_BYTES, utf8, Writer } from "../../../src/util/bytes.js";
 import { hash128, tokenOf } from "../../../src/util/hash.js";
 import { pageToken } from "../../../src/util/page-token.js";
+import { SLOW } from "../../slow.js";
 import { startEdge, type TestEdge } from "./harness.js";
 
 const LIST = "/v1/buckets/users/keys";
@@ -99,7 +101,7 @@ test("a forged page token is refused even if its checksum is right", async () =>
   assert.equal((await edge.ask("GET", `${LIST}?after=${forged}`)).status, 400);
 });
 
-test("every position can be read from its page token, and no other text is one", () => {
+test("every position can be read from its page token, and no other text is one", SLOW, () => {
   const name = fc.stringMatching(/^[A-Za-z0-9_.-]{1,64}$/);
   const keyed = fc
     .string({ unit: "binary", minLength: 1, maxLength: 50 })

@@ -1,4 +1,5 @@
 /** What commands do here and not in Redis, on a node in this process. compare.long.ts has what they do in both. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
@@ -6,9 +7,10 @@ import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.
 import { noteRedisRules } from "../../../src/server/data-directory.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
 import { eventually } from "../../eventually.js";
+import { SLOW } from "../../slow.js";
 import { nodeFor, type Shown, scanned } from "./harness.js";
 
-test("commands on a node of its own", async (context) => {
+test("commands on a node of its own", SLOW, async (context) => {
   const { open, url } = await nodeFor(context, "limits: { valueBytesMax: 2048, stateBytesMax: 65536 }");
   const client = await open();
   const other = await open();

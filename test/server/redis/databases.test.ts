@@ -1,4 +1,5 @@
 /** Databases 1 to 15, keys that are not text, and what a connection may do after its choice was refused. */
+
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -7,6 +8,7 @@ import { forgetWarnings } from "../../../src/client/option-checks.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
 import { Deadline, eventually } from "../../eventually.js";
+import { SLOW } from "../../slow.js";
 import { folderFor, nodeFor, type RawClient, scanned } from "./harness.js";
 
 /** The second is what Spring sends for "greeting". The third and fourth look like stored keys of other databases. */
@@ -35,7 +37,7 @@ async function assertFilled(client: RawClient): Promise<void> {
   }
 }
 
-test("databases and keys of any bytes are apart, and listings, export and import carry them", async (context) => {
+test("databases and keys of any bytes are apart, and listings, export and import carry them", SLOW, async (context) => {
   const { open, url } = await nodeFor(context);
   const client = await open();
   await fill(client);

@@ -1,4 +1,5 @@
 /** Redis' protocol on the port for HTTP: its bytes, its limits, TLS and tokens, and the end of a connection. */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -10,6 +11,7 @@ import { writeTokens } from "../../../src/testing/tokens.js";
 import { makeAuthority, makeCertificate } from "../../certificates.js";
 import { Deadline, eventually } from "../../eventually.js";
 import { SEED } from "../../seed.js";
+import { SLOW } from "../../slow.js";
 import { encoded, folderFor, nodeFor, RawClient } from "./harness.js";
 
 test("requests are the same however their bytes are cut, and one that is too large is dropped alone", () => {
@@ -32,7 +34,7 @@ test("requests are the same however their bytes are cut, and one that is too lar
   fc.assert(property, { seed: SEED });
 });
 
-test("the port of a node of its own", async (context) => {
+test("the port of a node of its own", SLOW, async (context) => {
   const limits = "limits: { headersDeadlineMs: 60000, requestsPendingMax: 20, subscriberBytesPendingMax: 1048576 }";
   const { open, url, stop } = await nodeFor(context, limits);
   const client = await open();

@@ -1,12 +1,14 @@
 /** Commands and transactions on several keys, at one node. exact.long.ts has them through several nodes at once. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { writeTokens } from "../../../src/testing/tokens.js";
+import { SLOW } from "../../slow.js";
 import { folderFor, nodeFor } from "./harness.js";
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, index) => `many${index}`);
 
-test("several exact keys", async (context) => {
+test("several exact keys", SLOW, async (context) => {
   const { open, warnings } = await nodeFor(context, "  keys: exact\n");
   const client = await open();
   const other = await open();

@@ -1,4 +1,5 @@
 /** The storage on SQLite and a real disk: power cuts, kill -9, checkpoints, damage, failed syncs. */
+
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -12,6 +13,7 @@ import { StorageDamage } from "../../../src/core/ports.js";
 import { commitErrorOf, DiskBroken, StorageOpenError } from "../../../src/server/storage/errors.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
 import { Deadline, eventually } from "../../eventually.js";
+import { SLOW } from "../../slow.js";
 import { barrier, commit, put, remove, text } from "./storage-harness.js";
 import { close, filesOf, headerOf, makeTemporaryDirectory, TIGHT_LIMITS, writeFiles } from "./storage-real.js";
 
@@ -49,7 +51,7 @@ async function writeUntilFolded(storage: SqliteStorage): Promise<number> {
 }
 
 describe("a power cut", () => {
-  test("the acknowledged rows are there, whatever happens to the unsynced end of the log", async () => {
+  test("the acknowledged rows are there, whatever happens to the unsynced end of the log", SLOW, async () => {
     const dir = newDirectory();
     const storage = open(dir);
     // After a checkpoint the log has old frames behind its end.
@@ -112,7 +114,7 @@ describe("processes", () => {
     return { child, lines, nextLine: () => once(reader, "line") };
   }
 
-  test("kill -9 loses no acknowledged row, and leaves no lock", async () => {
+  test("kill -9 loses no acknowledged row, and leaves no lock", SLOW, async () => {
     const dir = newDirectory();
     const { child, lines, nextLine } = start("write", dir);
     for (const deadline = new Deadline(); lines.length < 1000; deadline.check()) await nextLine();
