@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { createServer } from "node:net";
 import { loadClusterFile, startNode } from "murmurdb";
@@ -81,6 +81,9 @@ async function runSamples(samples) {
   }
   try {
     await createAgreedBuckets();
+    // `command` has tried the real npx, which takes as long to start as what it runs.
+    mkdirSync("shims", { recursive: true });
+    writeFileSync("shims/npx", '#!/bin/sh\nexec "$@"\n', { mode: 0o755 });
     for (const sample of samples) runSample(sample);
   } finally {
     up.kill("SIGINT");
@@ -105,7 +108,7 @@ async function createAgreedBuckets() {
 /** Code by Node, commands by a shell that finds the package's own. */
 function runSample(sample) {
   const [command, ...words] = sample.endsWith(".sh") ? ["sh", "-e", sample] : [process.execPath, sample];
-  const PATH = `${process.cwd()}/node_modules/.bin:${process.env.PATH}`;
+  const PATH = `${process.cwd()}/shims:${process.cwd()}/node_modules/.bin:${process.env.PATH}`;
   const env = { ...process.env, PATH, MURMUR_CONFIG: "node_modules/murmurdb/cluster.yaml" };
   execFileSync(command, words, { env, stdio: ["ignore", "pipe", "inherit"] });
 }
