@@ -85,3 +85,7 @@ export const ANSWER_HEADERS = {
     schema: { type: "string" },
   },
 };
+
+/** A GET that accepts this type gets the envelope: the value with all that is known about it. */
+export const ENVELOPE_TYPE = "application/vnd.murmur+json";
+

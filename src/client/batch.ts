@@ -2,6 +2,8 @@
  * Batches: many reads and writes in one request, `POST /v1/batch`. Each item has its own result or error.
  */
 
+import type { BatchAnswer } from "../api/answers.js";
+import type { ItemAnswer } from "../api/answers.js";
 import { asBuffer } from "../util/bytes.js";
 import {
   checkBucket,
@@ -20,25 +22,14 @@ import type { AnyWrite } from "./batch-checks.js";
 import type { BatchOptions, BatchRead, BatchReadResult, BatchResult, BatchWriteResult } from "./batch-types.js";
 import { askAny, countdown, type JsonAnswer, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
 import { Attempts } from "./cluster-clock.js";
-import { type ErrorFacts, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { coveringKeys, FunctionScope } from "./function-scope.js";
 import { jsonOf } from "./json.js";
 import type { CallBounds } from "./operation.js";
 import type { BatchFailed } from "./options.js";
 import { mayHaveBeenApplied } from "./retry.js";
 import type { ClientParts } from "./shared.js";
-import {
-  type Base64Value,
-  type Expiring,
-  encodeInPlace,
-  encodeValue,
-  expiryOf,
-  innerValue,
-  plainOf,
-  severalOf,
-  siblingOf,
-  singleOf,
-} from "./values.js";
+import { encodeInPlace, encodeValue, expiryOf, innerValue, plainOf, severalOf, siblingOf, singleOf } from "./values.js";
 
 /** Under this name `murmur import` gives a key that is not text, in base64url. The write's `key` is empty then. */
 export const KEY64: unique symbol = Symbol("key64");
@@ -122,7 +113,7 @@ function snapshotOf(write: Write): Write {
 }
 
 function mayLackVersions({ json }: JsonAnswer, { reads = [] }: BatchOptions): boolean {
-  const { results } = json as { results?: readonly Item[] };
+  const { results } = json as Partial<BatchAnswer>;
   return reads.some((_, index) => results?.[index]?.status === 200 && results[index].fence === undefined);
 }
 
@@ -214,7 +205,7 @@ function resultOf(
   const reads = options.reads?.length ?? 0;
   const { json, from, isUnknown } = answered;
   const node = from.url;
-  const { results } = json as { results?: readonly Item[] };
+  const { results } = json as Partial<BatchAnswer>;
   if (results?.length !== addresses.length) {
     const detail = "the node did not answer with the results of a batch";
     throw new MurmurError({ code: "bad-answer", detail, mayHaveApplied: addresses.length > reads, node });
@@ -227,7 +218,7 @@ function resultOf(
     // With 412 the caller has not seen the value of this version.
     if (context !== undefined && status !== 412) shared.contexts.onSeen(addresses[index] as BatchRead, context);
   }
-  const readOf = (item: Item, index: number): BatchReadResult => {
+  const readOf = (item: ItemAnswer, index: number): BatchReadResult => {
     const result = readResult(
       item,
       node,
@@ -297,20 +288,8 @@ function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, plac
   return { bucket, key, sort, value, contentType, ttl, context, stamp, idempotencyKey, ifAbsent, ifVersion, fence };
 }
 
-/** One item of the answer, with the fields that a request for this key alone would get. */
-interface Item extends Partial<Omit<ErrorFacts, "status">>, Expiring {
-  readonly status: number;
-  readonly value?: string;
-  readonly contentType?: string;
-  readonly context?: string;
-  readonly siblings?: readonly Base64Value[];
-  /** The fencing token of a value in an agreed bucket. */
-  readonly fence?: number;
-  /** The type of a counter, a set or a map that was read. Nodes before release 0.3.0 do not say it. */
-  readonly type?: string;
-}
 
-function readResult(item: Item, node: string, type: string | undefined): BatchReadResult {
+function readResult(item: ItemAnswer, node: string, type: string | undefined): BatchReadResult {
   const { status, value, contentType, context = "", siblings = [] } = item;
   if (status === 404 || status === 300) {
     return {
@@ -337,7 +316,7 @@ function readResult(item: Item, node: string, type: string | undefined): BatchRe
 }
 
 /** `isUnknown`: an earlier attempt may have applied this write, even if the last one was refused. */
-function writeResult(item: Item, node: string, isUnknown: boolean): BatchWriteResult {
+function writeResult(item: ItemAnswer, node: string, isUnknown: boolean): BatchWriteResult {
   const { status, value, contentType = "", context } = item;
   if (status === 204) return { ok: true, context: context ?? "" };
   if (status !== 200 || value === undefined || context === undefined) {
@@ -348,7 +327,7 @@ function writeResult(item: Item, node: string, isUnknown: boolean): BatchWriteRe
 }
 
 function failed(
-  { code = "bad-answer", detail = "the node's answer has no result for this item", context, ...facts }: Item,
+  { code = "bad-answer", detail = "the node's answer has no result for this item", context, ...facts }: ItemAnswer,
   node: string,
 ): BatchFailed {
   const error = errorOf({ ...facts, code, detail, node });

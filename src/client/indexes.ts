@@ -1,6 +1,8 @@
 /**
  * The class behind `bucket.index(name)`: queries of a secondary index, page by page.
  */
+import type { FoundAnswer } from "../api/answers.js";
+import type { FoundPageAnswer } from "../api/answers.js";
 import { hedgeOf, levelOf } from "./arguments.js";
 import { closable } from "./closable.js";
 import { askAny } from "./cluster-call.js";
@@ -12,15 +14,8 @@ import { badAnswer, checkLimit, checkTexts, isSmallLimit, queryOf, untilAborted 
 import { checkOptions } from "./option-checks.js";
 import type { Abort } from "./options.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, contentsOf, expiryOf } from "./values.js";
+import { contentsOf, expiryOf } from "./values.js";
 
-/** An item in the answer of a node. With several values, `siblings` has them all. */
-type ItemAnswer = Base64Value &
-  Partial<Pick<Found, "key" | "key64" | "sort">> & {
-    readonly context: string;
-    readonly siblings?: readonly Base64Value[];
-    readonly fence?: number;
-  };
 
 export function checkIndexName(call: string, name: string): void {
   if (typeof name !== "string" || !/^[\w-]{1,64}$/.test(name)) {
@@ -73,7 +68,7 @@ export class ClientIndex<Value> implements Index<Value> {
     const path = (attemptMs: number) => `/v1/buckets/${bucket}/indexes/${this.name}?${query}&timeout=${attemptMs}ms`;
     const call = { method: "GET", path, isWrite: false, isSmallPage: isSmallLimit(limit) } as const;
     const { json, bytes, from } = await askAny(shared, call, { timeoutMs, signal }).catch(explained);
-    const answer = json as { items?: readonly ItemAnswer[]; next?: string | null };
+    const answer = json as Partial<FoundPageAnswer>;
     if (!Array.isArray(answer.items)) throw badAnswer("a page of a query", from.url, false);
     const items = answer.items.map(foundOf<Value>);
     for (const { key, sort, context } of items) shared.contexts.onSeen({ bucket, key, sort }, context);
@@ -124,7 +119,7 @@ function explained(error: unknown): never {
   throw errorOf({ ...error, detail: `${error.node} has no indexes: all nodes need release 0.3.0 or later` });
 }
 
-function foundOf<Value>(item: ItemAnswer): Found<Value> {
+function foundOf<Value>(item: FoundAnswer): Found<Value> {
   const { key = "", key64, sort, context, fence } = item;
   const { value, values, siblings, contentType } = contentsOf<Value>(item);
   return {

@@ -2,6 +2,10 @@
  * Lists: the keys of a bucket, and the cells of a key in a row bucket, page by page.
  */
 
+import type { CellPageAnswer } from "../api/answers.js";
+import type { DeletedAnswer } from "../api/answers.js";
+import type { KeyPageAnswer } from "../api/answers.js";
+import type { CellAnswer } from "../api/answers.js";
 import { compareBytes, utf8 } from "../util/bytes.js";
 import { partitionPath } from "../util/network.js";
 import { checkKey, checkText, levelOf } from "./arguments.js";
@@ -23,7 +27,7 @@ import type {
   RangeOptions,
 } from "./options.js";
 import type { ClientParts } from "./shared.js";
-import { type Base64Value, contentsOf, expiryOf, plainOf } from "./values.js";
+import { contentsOf, expiryOf, plainOf } from "./values.js";
 import { pause } from "./waiting.js";
 
 export async function listKeys(shared: ClientParts, bucket: string, options: KeysOptions): Promise<KeyPage> {
@@ -46,7 +50,7 @@ async function askForKeys(shared: ClientParts, bucket: string, options: KeysOpti
   const path = (timeoutMs: number) => `/v1/buckets/${bucket}/keys?${query}&timeout=${timeoutMs}ms`;
   const call = { method: "GET", path, isWrite: false, hasNewParameter: Boolean(prefix) } as const;
   const { json, bytes, from } = await askAny(shared, call, options);
-  const { keys, keys64, next } = json as { keys?: readonly string[]; keys64?: readonly string[]; next?: string | null };
+  const { keys, keys64, next } = json as Partial<KeyPageAnswer>;
   if (!Array.isArray(keys)) throw badAnswer("a page of keys", from.url, false);
   const page = { keys, keys64: keys64 ?? [], next: next ?? undefined };
   return { page, count: keys.length + page.keys64.length, bytes };
@@ -115,14 +119,6 @@ export function* untilAborted<Item>(
   }
 }
 
-/** A cell in the answer of a node. With several values, `siblings` has them all. */
-type CellAnswer = Base64Value & {
-  readonly sort: string;
-  readonly context: string;
-  readonly siblings?: readonly Base64Value[];
-  /** The fencing token of a cell in an agreed bucket. */
-  readonly fence?: number;
-};
 
 export async function rangeOf<Value>(
   shared: ClientParts,
@@ -154,7 +150,7 @@ async function askForRange<Value>(
   const leftMs = countdown(shared, options.timeoutMs);
   const page = { limit: options.limit, reverse: options.reverse || undefined };
   const { json, bytes, from } = await askForCells(shared, "GET", bucket, key, options, page);
-  const answer = json as { cells?: readonly CellAnswer[]; next?: string | null; type?: string };
+  const answer = json as Partial<CellPageAnswer>;
   if (!Array.isArray(answer.cells)) throw badAnswer("a page of cells", from.url, false);
   const cells = answer.cells.map(cellOf<Value>);
   for (const { sort, context } of cells) contexts.onSeen({ bucket, key, sort }, context);
@@ -211,7 +207,7 @@ export async function countCells(
   let sum = 0;
   for (let rest = options; ; ) {
     const { json, from } = await askForCells(shared, "GET", bucket, key, rest, { count: true });
-    const { count, next } = json as { count?: number; next?: string | null };
+    const { count, next } = json as Partial<CellPageAnswer>;
     if (typeof count !== "number") throw badAnswer("a number of cells", from.url, false);
     sum += count;
     if (next === undefined || next === null) return sum;
@@ -316,7 +312,7 @@ async function askToDelete(
   options: DeleteCellsOptions,
 ): Promise<DeletedCells> {
   const { json, from } = await askForCells(shared, "DELETE", bucket, key, options, { limit: options.limit });
-  const { deleted, next } = json as { deleted?: number; next?: string | null };
+  const { deleted, next } = json as Partial<DeletedAnswer>;
   if (typeof deleted !== "number") throw badAnswer("the number of cells that it deleted", from.url, true);
   return { deleted, next: next ?? undefined };
 }

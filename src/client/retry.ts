@@ -7,6 +7,7 @@
  * repeated, because it counts once.
  */
 
+import type { ProblemAnswer } from "../api/answers.js";
 import { type Backoff, fullJitterMs } from "../util/backoff.js";
 import { asBuffer } from "../util/bytes.js";
 import { fraction, type Random } from "../util/seeded-random.js";
@@ -141,23 +142,13 @@ export function mayHaveBeenApplied(status: number, code: string | undefined, cla
   return isCertain ? claimed === true : true;
 }
 
-interface ProblemBody {
-  readonly code?: string;
-  readonly detail?: string;
-  readonly level?: string | number;
-  readonly required?: number;
-  readonly received?: number;
-  readonly alive?: number;
-  readonly mayHaveApplied?: boolean;
-  readonly limits?: ServerLimits | null;
-}
 
 /** The node's problem+json; empty if the body is anything else. */
-function parsedProblem(body: Uint8Array): ProblemBody {
+function parsedProblem(body: Uint8Array): Partial<ProblemAnswer> {
   try {
     const parsed: unknown = JSON.parse(asBuffer(body).toString("utf8"));
-    const isProblem = typeof parsed === "object" && parsed !== null && typeof (parsed as ProblemBody).code === "string";
-    return isProblem ? (parsed as ProblemBody) : {};
+    const isProblem = typeof parsed === "object" && parsed !== null && typeof (parsed as ProblemAnswer).code === "string";
+    return isProblem ? (parsed as ProblemAnswer) : {};
   } catch {
     return {};
   }

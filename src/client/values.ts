@@ -3,6 +3,9 @@
  * type. Without one it is UTF-8, as in HTTP.
  */
 
+import type { SiblingsAnswer } from "../api/answers.js";
+import type { StoredAnswer } from "../api/answers.js";
+import type { ValueAnswer } from "../api/answers.js";
 import { isUtf8 } from "node:buffer";
 import { asBuffer, utf8 } from "../util/bytes.js";
 import { tryParseJson } from "../util/exact-json.js";
@@ -204,19 +207,11 @@ export function resultOf<Value>({ status, headers, body }: HttpAnswer, node: str
   return headers["murmur-fence"] === undefined ? result : { ...result, version: context };
 }
 
-/** A value in the JSON of an answer. */
-export interface Base64Value extends Expiring {
-  readonly value: string;
-  readonly contentType: string;
-}
 
-export interface Expiring {
-  readonly expiresAt?: string | undefined;
-}
 
 /** The field `expiresAt` of a result, if the item's value expires, or all its siblings do. */
 export function expiryOf(
-  item: Expiring & { readonly siblings?: readonly Expiring[] },
+  item: Pick<StoredAnswer, "expiresAt" | "siblings">,
 ): Pick<GetResult, "expiresAt"> | undefined {
   if (item.expiresAt === undefined && item.siblings === undefined) return undefined;
   const endsMs = (item.siblings ?? [item]).map(({ expiresAt }) => (expiresAt ? Date.parse(expiresAt) : Infinity));
@@ -227,7 +222,7 @@ export function expiryOf(
 type Contents<Value> = Pick<GetResult<Value>, "value" | "values" | "siblings" | "contentType">;
 
 /** The fields of a result for a key with one value. */
-export function singleOf<Value>(one: Base64Value): Contents<Value> {
+export function singleOf<Value>(one: ValueAnswer): Contents<Value> {
   const { value, contentType } = siblingOf<Value>(one);
   return { value, values: [value], siblings: [], contentType };
 }
@@ -238,17 +233,17 @@ export function severalOf<Value>(siblings: readonly Sibling<Value>[]): Contents<
 }
 
 /** The fields of a result for an item of a page, which has one value or `siblings`. */
-export function contentsOf<Value>(item: Base64Value & { readonly siblings?: readonly Base64Value[] }): Contents<Value> {
-  return item.siblings ? severalOf(item.siblings.map(siblingOf<Value>)) : singleOf<Value>(item);
+export function contentsOf<Value>(item: Omit<StoredAnswer, "context">): Contents<Value> {
+  return item.siblings ? severalOf(item.siblings.map(siblingOf<Value>)) : singleOf<Value>(item as ValueAnswer);
 }
 
-export function siblingOf<Value>({ value, contentType }: Base64Value): Sibling<Value> {
+export function siblingOf<Value>({ value, contentType }: ValueAnswer): Sibling<Value> {
   return { value: decodeValue(Buffer.from(value, "base64"), contentType) as Value, contentType };
 }
 
 function siblingsIn<Value>(body: Uint8Array, node: string): Sibling<Value>[] {
   try {
-    return (parsed(body) as { siblings: readonly Base64Value[] }).siblings.map(siblingOf<Value>);
+    return (parsed(body) as SiblingsAnswer).siblings.map(siblingOf<Value>);
   } catch (cause) {
     const detail = "the siblings in the answer cannot be read";
     throw new MurmurError({ code: "bad-answer", detail, status: 300, node, cause });

@@ -5,6 +5,9 @@
  * whether a key is gone, so the command cannot succeed while a key that it has seen is still there.
  */
 
+import type { BatchAnswer } from "../../api/answers.js";
+import type { DeletedAnswer } from "../../api/answers.js";
+import type { KeyPageAnswer } from "../../api/answers.js";
 import { createInterface } from "node:readline";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { fixedCountOf, type Replication } from "../../core/config/cluster.js";
@@ -17,7 +20,7 @@ import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
 import { askJson, type ClusterOptions, failureOf, openCluster } from "../connection/cluster.js";
 import { atLeastQuorum } from "../connection/default-level.js";
 import { pagesFrom } from "../connection/paging.js";
-import { backOff, type KeyPage, PatientRequests } from "../connection/patient-requests.js";
+import { backOff, PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { counted, ProgressLine, printJson, say, shown } from "../output/terminal.js";
@@ -138,11 +141,11 @@ class Clearing {
     }
   }
 
-  private keyPages(after: string | undefined): AsyncGenerator<KeyPage> {
+  private keyPages(after: string | undefined): AsyncGenerator<KeyPageAnswer> {
     return pagesFrom(after, (next) => this.requests.keys(this.bucket, next, this.level));
   }
 
-  private async clearPage(after: string | undefined, page: KeyPage): Promise<void> {
+  private async clearPage(after: string | undefined, page: KeyPageAnswer): Promise<void> {
     let keys = keysOf(page);
     for (let idleTries = 0; keys.length > 0; ) {
       const failure = await (this.hasCells ? this.deleteRows(keys) : this.deleteKeys(keys));
@@ -194,8 +197,7 @@ class Clearing {
         const headers = { "Content-Type": "application/json" };
         return { method: "POST", path: "/v1/batch", isRepeatable: true, headers, body } as const;
       };
-      type Result = { readonly status: number; readonly code?: string; readonly detail?: string };
-      const { results } = await this.requests.ask<{ results: readonly Result[] }>(request, "batchItemsMax");
+      const { results } = await this.requests.ask<BatchAnswer>(request, "batchItemsMax");
       const unserved = results.find(({ status }) => status >= 500);
       if (unserved !== undefined) {
         const sent = Math.min(results.length, this.batchDeletes);
@@ -234,11 +236,11 @@ class Clearing {
         const query = { from, limit: String(Math.min(items, BATCH_DELETES_MAX)), w: this.level };
         return { method: "DELETE", path, query, isRepeatable: true } as const;
       };
-      from = (await this.requests.ask<{ next: string | null }>(request, "rangeItemsMax")).next ?? undefined;
+      from = (await this.requests.ask<DeletedAnswer>(request, "rangeItemsMax")).next ?? undefined;
     } while (from !== undefined);
   }
 }
 
-function keysOf({ keys, keys64 = [] }: KeyPage): readonly Key[] {
+function keysOf({ keys, keys64 = [] }: KeyPageAnswer): readonly Key[] {
   return [...keys.map((key) => ({ key })), ...keys64.map((key64) => ({ key64 }))];
 }

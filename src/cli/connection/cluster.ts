@@ -3,6 +3,7 @@
  * requests to its nodes. The only module of the command that knows axios.
  */
 
+import type { ItemAnswer } from "../../api/answers.js";
 import { existsSync, statSync } from "node:fs";
 import type { Agent } from "node:http";
 import { createRequire } from "node:module";
@@ -307,11 +308,8 @@ function urlIn(tried: string): string {
   return tried.slice(0, tried.indexOf(" "));
 }
 
-interface Problem {
-  readonly code?: string;
-  readonly detail?: string;
-  readonly mayHaveApplied?: boolean;
-}
+/** A problem, or an item of a batch that has failed. */
+type Problem = Omit<ItemAnswer, "status">;
 
 /** The codes of problems that lie in the cluster, not in the request. The same command may succeed later. */
 const LEVEL_NOT_MET = new Set([

@@ -2,6 +2,7 @@
  * Follows the events of a node, on a connection that is opened again when it breaks.
  */
 
+import type { ProblemAnswer } from "../../api/answers.js";
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import { equalJitterMs } from "../../util/backoff.js";
 import { EventParser } from "../../util/event-parser.js";
@@ -120,7 +121,7 @@ function readRefusal(response: IncomingMessage, onReason: (reason: string) => vo
     if (body.length < REFUSAL_CHARACTERS_MAX) body += text;
   });
   response.on("close", () => {
-    const { code, detail } = (parsed(body) ?? {}) as { code?: string; detail?: string };
+    const { code, detail } = (parsed(body) ?? {}) as Partial<ProblemAnswer>;
     onReason(code === undefined ? `status ${response.statusCode} and no events` : `${code}: ${detail}`);
   });
 }

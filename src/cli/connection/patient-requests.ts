@@ -3,6 +3,7 @@
  * some seconds, and one that has more items than a node takes is sent again with fewer.
  */
 
+import type { KeyPageAnswer } from "../../api/answers.js";
 import { setTimeout as sleep } from "node:timers/promises";
 import { equalJitterMs } from "../../util/backoff.js";
 import { CommandFailure, EXIT } from "../exit.js";
@@ -12,13 +13,6 @@ import { SizedRequests } from "./paging.js";
 const ATTEMPTS_MAX = 8;
 const BACKOFF = { backoffMs: 100, backoffMsMax: Number.POSITIVE_INFINITY };
 
-/** A page of `GET /v1/buckets/{bucket}/keys`. */
-export interface KeyPage {
-  readonly keys: readonly string[];
-  /** The keys that are not text, in base64url. */
-  readonly keys64?: readonly string[];
-  readonly next: string | null;
-}
 
 export class PatientRequests {
   private readonly sized: SizedRequests;
@@ -44,7 +38,7 @@ export class PatientRequests {
     }
   }
 
-  keys(bucket: string, after: string | undefined, level: string | undefined): Promise<KeyPage> {
+  keys(bucket: string, after: string | undefined, level: string | undefined): Promise<KeyPageAnswer> {
     const path = `/v1/buckets/${bucket}/keys`;
     return this.ask(
       (items) => ({ method: "GET", path, query: { limit: String(items), after, r: level } }),

@@ -6,6 +6,11 @@
  * deleted before that is missing.
  */
 
+import type { CellPageAnswer } from "../../api/answers.js";
+import type { ValueAnswer } from "../../api/answers.js";
+import type { ItemAnswer } from "../../api/answers.js";
+import type { BatchAnswer } from "../../api/answers.js";
+import type { KeyPageAnswer } from "../../api/answers.js";
 import type { BucketsReport } from "../../api/reports/bucket-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
@@ -22,7 +27,7 @@ import {
   openCluster,
   problemFailure,
 } from "../connection/cluster.js";
-import { type KeyPage, PatientRequests } from "../connection/patient-requests.js";
+import { PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { shown } from "../output/terminal.js";
 import { exportedContent, type Write } from "./exported.js";
@@ -127,19 +132,7 @@ interface Address {
   readonly sort?: string;
 }
 
-interface Value {
-  readonly value: string;
-  readonly contentType: string;
-  readonly expiresAt?: string;
-  readonly op?: string;
-}
 
-interface ReadResult extends Partial<Value> {
-  readonly status: number;
-  readonly siblings?: readonly Value[];
-  readonly code?: string;
-  readonly detail?: string;
-}
 
 /** Reads a bucket page by page. */
 class BucketReader {
@@ -158,7 +151,7 @@ class BucketReader {
     this.type = this.hasCells ? (cells ?? "") : type;
   }
 
-  keys(after: string | undefined): Promise<KeyPage> {
+  keys(after: string | undefined): Promise<KeyPageAnswer> {
     return this.requests.keys(this.bucket, after, this.level);
   }
 
@@ -190,7 +183,7 @@ class BucketReader {
     const path = partitionPath(this.bucket, key);
     const request = (items: number) =>
       ({ method: "GET", path, query: { limit: String(items), from, r: this.level } }) as const;
-    return this.requests.ask<{ cells: readonly { sort: string }[]; next: string | null }>(request, "rangeItemsMax");
+    return this.requests.ask<CellPageAnswer>(request, "rangeItemsMax");
   }
 
   async *read(addresses: readonly Address[]): AsyncGenerator<Write> {
@@ -198,7 +191,7 @@ class BucketReader {
     while (left.length > 0) {
       const body = (reads: readonly Address[]) =>
         Buffer.from(JSON.stringify({ reads, r: this.level, merge: "never", details: true }));
-      const { results } = await this.requests.ask<{ results: readonly ReadResult[] }>(
+      const { results } = await this.requests.ask<BatchAnswer>(
         (items) => ({
           method: "POST",
           path: "/v1/batch",
@@ -216,7 +209,7 @@ class BucketReader {
         else yield* writesOf(address, result, this.type);
       }
       if (again.length === results.length) {
-        const { code, detail } = results[0] as ReadResult;
+        const { code, detail } = results[0] as ItemAnswer;
         throw new CommandFailure(EXIT.levelNotMet, `${code}: ${detail}`);
       }
       left = [...again, ...left.slice(results.length)];
@@ -224,13 +217,13 @@ class BucketReader {
   }
 }
 
-function* writesOf({ key = "", key64, sort }: Address, result: ReadResult, type: string): Generator<Write> {
+function* writesOf({ key = "", key64, sort }: Address, result: ItemAnswer, type: string): Generator<Write> {
   if (result.status === 404) return;
   if (result.status >= 400)
     throw new CommandFailure(EXIT.failure, `${shown(key64 ?? key)}: ${result.code}: ${result.detail}`);
-  const values = result.status === 300 ? (result.siblings ?? []) : [result as Value];
-  for (const { value, contentType, expiresAt, op } of values) {
+  const values = result.status === 300 ? (result.siblings ?? []) : [result as ValueAnswer];
+  for (const { value, contentType, expiresAt } of values) {
     const put = { value: Buffer.from(value, "base64"), contentType, expiresAt };
-    yield { key, key64, sort, content: exportedContent(type, put, op) };
+    yield { key, key64, sort, content: exportedContent(type, put, result.op) };
   }
 }

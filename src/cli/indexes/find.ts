@@ -1,12 +1,13 @@
 /**
  * `murmur find`: prints the keys whose values match a query of an index, with their values.
  */
+import type { FoundAnswer } from "../../api/answers.js";
 import { parametersOfTyped, type TypedQuery, wordThatIsNoText } from "../../util/field-words.js";
 import { checkBucket } from "../arguments.js";
 import type { ExitCode } from "../exit.js";
 import { type KeyOptions, openForKeys } from "../keys/get-put.js";
 import { printPages } from "../keys/pages.js";
-import { contentLine, type Sibling } from "../keys/siblings.js";
+import { contentLine } from "../keys/siblings.js";
 import { jsonLine, keyLine, sortLine } from "../output/one-line.js";
 import { say, shellWord } from "../output/terminal.js";
 import { checkIndexName } from "./indexes.js";
@@ -17,12 +18,6 @@ interface FindOptions extends KeyOptions, Omit<TypedQuery, "equal"> {
   readonly after?: string;
 }
 
-interface Item extends Partial<Sibling> {
-  readonly key?: string;
-  readonly key64?: string;
-  readonly sort?: string;
-  readonly siblings?: readonly Sibling[];
-}
 
 export async function find(
   bucket: string,
@@ -36,7 +31,7 @@ export async function find(
   const typed = { equal, from, to, prefix };
   const path = `/v1/buckets/${bucket}/indexes/${index}?${new URLSearchParams(parametersOfTyped(typed))}`;
   const reverse = options.reverse ? "true" : undefined;
-  return printPages<Item>(await openForKeys(options), {
+  return printPages<FoundAnswer>(await openForKeys(options), {
     items: "items",
     limitName: "listKeysMax",
     limit: options.limit,
@@ -48,7 +43,7 @@ export async function find(
   });
 }
 
-function lineOf({ key, key64, sort, value = "", siblings }: Item): string {
+function lineOf({ key, key64, sort, value = "", siblings }: FoundAnswer): string {
   const address = [key === undefined ? `base64url:${key64}` : keyLine(key), ...(sort ? [sortLine(sort)] : [])];
   const content = siblings === undefined ? contentLine(Buffer.from(value, "base64")) : `(${siblings.length} siblings)`;
   return [...address, content].join("\t");

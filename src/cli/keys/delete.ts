@@ -2,6 +2,7 @@
  * `murmur delete`: one key or cell, many keys, or all cells of a key.
  */
 
+import type { DeletedAnswer } from "../../api/answers.js";
 import { keyPath, partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { askJson, type Cluster, problemFailure } from "../connection/cluster.js";
@@ -112,7 +113,7 @@ async function removeCells(cluster: Cluster, bucket: string, key: string, option
   const { to, prefix, consistency: w, timeout } = options;
   const request = { method: "DELETE", isRepeatable: true, path: partitionPath(bucket, key) } as const;
   let deleted = 0;
-  const deletePage = (from: string | undefined): Promise<{ deleted: number; next: string | null }> =>
+  const deletePage = (from: string | undefined): Promise<DeletedAnswer & { deleted: number }> =>
     askJson(cluster, { ...request, query: { from, to, prefix, w, timeout } });
   try {
     for await (const page of pagesFrom(options.from, deletePage)) deleted += page.deleted;

@@ -4,6 +4,9 @@
  * stderr, and the exit code is that of the worst result.
  */
 
+import type { BatchAnswer } from "../../api/answers.js";
+import type { ItemAnswer } from "../../api/answers.js";
+import { ENVELOPE_TYPE } from "../../api/headers.js";
 import { isUtf8 } from "node:buffer";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
@@ -21,20 +24,9 @@ import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../output/one-line.js";
 import { print, printJson, say, shown } from "../output/terminal.js";
-import { ENVELOPE_TYPE, isTextType, openForKeys, type ReadOptions } from "./get-put.js";
+import { isTextType, openForKeys, type ReadOptions } from "./get-put.js";
 import { keyBatchesOf, keysOf } from "./given-keys.js";
 
-/** The result of one key in the answer to a batch. */
-interface Result {
-  readonly status: number;
-  /** The value in base64. */
-  readonly value?: string;
-  readonly contentType?: string;
-  readonly siblings?: readonly unknown[];
-  readonly context?: string;
-  readonly code?: string;
-  readonly detail?: string;
-}
 
 /** The status of a value that did not fit into the answer of the batch. */
 const TOO_LARGE = 413;
@@ -58,7 +50,7 @@ export async function getMany(bucket: string, words: readonly string[], options:
   for await (const keys of keyBatchesOf(keysOf(words), requests)) {
     const results = await readBatch(requests, bucket, keys, options);
     for (const [index, key] of keys.entries()) {
-      let result = results[index] as Result;
+      let result = results[index] as ItemAnswer;
       if (result.status === TOO_LARGE || result.code === CLOCK_SKEW)
         result = await readOne(cluster, bucket, key, options);
       printResult(bucket, key, result, options.json === true);
@@ -76,8 +68,8 @@ async function readBatch(
   bucket: string,
   keys: readonly string[],
   options: ReadOptions,
-): Promise<readonly Result[]> {
-  const results: Result[] = [];
+): Promise<readonly ItemAnswer[]> {
+  const results: ItemAnswer[] = [];
   while (results.length < keys.length) {
     const left = keys.slice(results.length);
     const answer = await requests.ask(
@@ -103,15 +95,15 @@ function batchOf(bucket: string, keys: readonly string[], options: ReadOptions):
   };
 }
 
-function resultsOf(answer: ClusterResponse, count: number): readonly Result[] {
+function resultsOf(answer: ClusterResponse, count: number): readonly ItemAnswer[] {
   if (answer.status !== 200) throw problemFailure(answer);
-  const { results } = jsonOf(answer) as { results?: readonly Result[] };
+  const { results } = jsonOf(answer) as Partial<BatchAnswer>;
   if (results?.length === count) return results;
   const sentence = `${answer.url} answered ${results?.length ?? "no"} results for ${count} keys`;
   throw new CommandFailure(EXIT.failure, sentence);
 }
 
-async function readOne(cluster: Cluster, bucket: string, key: string, options: ReadOptions): Promise<Result> {
+async function readOne(cluster: Cluster, bucket: string, key: string, options: ReadOptions): Promise<ItemAnswer> {
   const { consistency: r, timeout, hedge, merge } = options;
   const headers = { Accept: ENVELOPE_TYPE };
   const answer = await cluster.ask({
@@ -120,16 +112,16 @@ async function readOne(cluster: Cluster, bucket: string, key: string, options: R
     query: { r, timeout, hedge, merge },
     headers,
   });
-  return { ...(jsonOf(answer) as Omit<Result, "status">), status: answer.status };
+  return { ...(jsonOf(answer) as Omit<ItemAnswer, "status">), status: answer.status };
 }
 
-function exitOf({ status, code }: Result): ExitCode {
+function exitOf({ status, code }: ItemAnswer): ExitCode {
   if (status === 200) return EXIT.ok;
   if (status === 300) return EXIT.siblings;
   return status === 404 ? EXIT.notFound : exitCodeOf(code ?? "");
 }
 
-function printResult(bucket: string, key: string, result: Result, json: boolean): void {
+function printResult(bucket: string, key: string, result: ItemAnswer, json: boolean): void {
   const { status, value, contentType, siblings, context, code, detail } = result;
   const name = `${bucket}/${shown(key)}`;
   const found = status === 200 || status === 300;

@@ -4,6 +4,9 @@
  * one JSON object.
  */
 
+import type { EnvelopeAnswer } from "../../api/answers.js";
+import { ENVELOPE_TYPE } from "../../api/headers.js";
+import type { ProblemAnswer } from "../../api/answers.js";
 import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
 import { lackOfRelease } from "../../client/new-in-writes.js";
@@ -27,7 +30,7 @@ import { invocation } from "../invocation.js";
 import { visible, wordFor } from "../output/one-line.js";
 import { drawTrace, roleAndStateText, serverTimingLines, type TraceLine } from "../output/request-trace.js";
 import { commandLine, counted, printJson, say, shellWord, shown } from "../output/terminal.js";
-import { printSiblings, type Sibling } from "./siblings.js";
+import { printSiblings } from "./siblings.js";
 
 export interface KeyOptions extends ClusterOptions {
   readonly consistency?: string;
@@ -64,27 +67,7 @@ interface PutOptions extends WriteOptions {
   readonly ifAbsent?: boolean;
 }
 
-/** The answer to a GET that accepts ENVELOPE_TYPE: the value with all that is known about it. */
-export interface Envelope {
-  readonly found: boolean;
-  readonly value?: string | null;
-  readonly contentType?: string;
-  readonly siblings?: readonly Sibling[];
-  /** The bucket's merge function made the value from siblings. */
-  readonly merged?: boolean;
-  readonly context?: string;
-  readonly level?: string | number;
-  readonly replicas?: readonly {
-    readonly node: string;
-    readonly askedMs?: number;
-    readonly ms?: number | null;
-    readonly role: string;
-    readonly state: string;
-  }[];
-  readonly mended?: readonly string[];
-}
 
-export const ENVELOPE_TYPE = "application/vnd.murmur+json";
 
 export async function get(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
   const { cluster, name } = await openForKey(bucket, key, options);
@@ -111,7 +94,7 @@ export async function readEnvelope(
   bucket: string,
   key: string,
   options: ReadOptions,
-): Promise<Envelope & Required<Pick<Envelope, "siblings">>> {
+): Promise<EnvelopeAnswer> {
   const answer = await cluster.ask({
     method: "GET",
     path: keyPath(bucket, key),
@@ -129,7 +112,7 @@ export async function readEnvelope(
     if (options.trace) traceHeader(title, answer);
     throw problemFailure(answer);
   }
-  const envelope = jsonOf(answer) as Envelope;
+  const envelope = jsonOf(answer) as EnvelopeAnswer;
   if (options.trace) {
     drawTrace(`${title} at ${envelope.level} through ${answer.url}`, answer.elapsedMs, linesOf(envelope));
   }
@@ -141,7 +124,7 @@ export async function readEnvelope(
 export function sayHowToResolve(
   bucket: string,
   key: string,
-  { siblings = [], context }: Envelope,
+  { siblings = [], context }: EnvelopeAnswer,
   options: CellOptions,
 ): void {
   const { sort, node, config } = options;
@@ -247,7 +230,7 @@ export async function needsContext(cluster: Cluster, bucket: string, options: Pu
  * try.
  */
 function conditionFailure(answer: ClusterResponse, title: string, context: string): CommandFailure {
-  const problem = jsonOf(answer) as { detail?: string };
+  const problem = jsonOf(answer) as Partial<ProblemAnswer>;
   return new CommandFailure(EXIT.conditionFailed, `${title}: not done: ${problem.detail}\ncontext: ${context}`, {
     ...problem,
     context,
@@ -258,7 +241,7 @@ export function traceHeader(title: string, answer: ClusterResponse): void {
   drawTrace(`${title} through ${answer.url}`, answer.elapsedMs, serverTimingLines(answer.header("server-timing")));
 }
 
-function linesOf(envelope: Envelope): TraceLine[] {
+function linesOf(envelope: EnvelopeAnswer): TraceLine[] {
   const repaired = new Set(envelope.mended);
   return (envelope.replicas ?? []).map(({ node, askedMs = 0, ms, role, state }) => ({
     node,

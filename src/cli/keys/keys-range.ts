@@ -3,6 +3,8 @@
  * row bucket.
  */
 
+import type { CellPageAnswer } from "../../api/answers.js";
+import type { CellAnswer } from "../../api/answers.js";
 import { isUtf8 } from "node:buffer";
 import { isBucketName } from "../../api/address.js";
 import { partitionPath } from "../../util/network.js";
@@ -16,7 +18,7 @@ import { jsonLine, keyBeforeZero, keyLine, sortLine, wordFor } from "../output/o
 import { counted, printJson, say, shellWord } from "../output/terminal.js";
 import { type KeyOptions, openForKeys } from "./get-put.js";
 import { type Listing, printPages } from "./pages.js";
-import { contentLine, type Sibling } from "./siblings.js";
+import { contentLine } from "./siblings.js";
 
 interface ListOptions extends KeyOptions {
   readonly limit?: string;
@@ -70,7 +72,6 @@ interface RangeOptions extends KeyOptions {
   readonly limit?: string;
 }
 
-type Cell = Partial<Sibling> & { readonly sort: string; readonly siblings?: readonly Sibling[] };
 
 /** Added to a sort key, it makes the next possible sort key. */
 const ZERO = "\0";
@@ -98,7 +99,7 @@ export async function range(bucket: string, key: string, options: RangeOptions):
     request: (next, limit) => ask({ to: next, reverse: "true", limit }),
     resumeOption: (next) => `--to ${shellWord(wordFor(next))}`,
   };
-  return printPages<Cell>(cluster, {
+  return printPages<CellAnswer>(cluster, {
     items: "cells",
     limitName: "rangeItemsMax",
     limit,
@@ -108,11 +109,11 @@ export async function range(bucket: string, key: string, options: RangeOptions):
   });
 }
 
-type Direction = Pick<Listing<Cell>, "from" | "request" | "resumeOption">;
+type Direction = Pick<Listing<CellAnswer>, "from" | "request" | "resumeOption">;
 
 /** A node counts as many cells as it can in the time of one request, and says where to go on. */
 async function countCells(cluster: Cluster, request: (next: string | undefined) => ClusterRequest): Promise<number> {
-  const pages = pagesFrom(undefined, (next) => askJson<{ count: number; next: string | null }>(cluster, request(next)));
+  const pages = pagesFrom(undefined, (next) => askJson<CellPageAnswer & { count: number }>(cluster, request(next)));
   let sum = 0;
   for await (const { count } of pages) sum += count;
   return sum;
@@ -124,7 +125,7 @@ function resumeOption(next: string): string {
   return last === "" ? `--from ${shellWord(wordFor(next))}` : `--after ${shellWord(wordFor(last))}`;
 }
 
-function lineOf({ sort, value, siblings }: Cell): string {
+function lineOf({ sort, value, siblings }: CellAnswer): string {
   if (siblings !== undefined) return `${sortLine(sort)}\t(${siblings.length} siblings)`;
   const bytes = Buffer.from(value ?? "", "base64");
   const isShort = invocation().stdout.isTTY && !isUtf8(bytes);

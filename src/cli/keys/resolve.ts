@@ -10,6 +10,8 @@
  * lasted longest, as a merged value does.
  */
 
+import type { EnvelopeAnswer } from "../../api/answers.js";
+import type { ValueAnswer } from "../../api/answers.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { keyPath } from "../../util/network.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";
@@ -19,18 +21,8 @@ import { msUntil } from "../expiry.js";
 import { invocation } from "../invocation.js";
 import { wordFor } from "../output/one-line.js";
 import { commandLine, printJson, say } from "../output/terminal.js";
-import {
-  changeHeaders,
-  contentTypeOf,
-  type Envelope,
-  headerValue,
-  openForKey,
-  readEnvelope,
-  reportWrite,
-  sayHowToResolve,
-  type WriteOptions,
-} from "./get-put.js";
-import { printSiblings, type Sibling } from "./siblings.js";
+import { changeHeaders, contentTypeOf, headerValue, openForKey, readEnvelope, reportWrite, sayHowToResolve, type WriteOptions } from "./get-put.js";
+import { printSiblings } from "./siblings.js";
 
 interface ResolveOptions extends WriteOptions {
   readonly pick?: string;
@@ -89,7 +81,7 @@ function checkOptions({ pick, value, contentType }: ResolveOptions): void {
 }
 
 /** Prints what was read, and the commands that resolve it, when nothing was written. */
-function undecided(bucket: string, key: string, envelope: Envelope, options: ResolveOptions): ExitCode {
+function undecided(bucket: string, key: string, envelope: EnvelopeAnswer, options: ResolveOptions): ExitCode {
   if (options.json) printJson(envelope);
   sayHowToResolve(bucket, key, envelope, options);
   return EXIT.siblings;
@@ -100,7 +92,7 @@ function nothingToResolve(
   bucket: string,
   key: string,
   name: string,
-  read: Envelope,
+  read: EnvelopeAnswer,
   options: ResolveOptions,
 ): ExitCode {
   const { json, pick, value, sort, node, config, contentType } = options;
@@ -123,7 +115,7 @@ interface ChosenValue {
 
 /** The value of `--value` or `--pick`; undefined without these options. */
 function chosenValue(
-  siblings: readonly Sibling[],
+  siblings: readonly ValueAnswer[],
   { pick, value, contentType, asJson }: ResolveOptions,
 ): ChosenValue | undefined {
   if (value !== undefined) {

@@ -5,20 +5,14 @@
  * A terminal shows a long value up to the end of the line, with `…`; a pipe gets all of it.
  * `--json` has the exact bytes.
  */
+import type { ValueAnswer } from "../../api/answers.js";
 import { isUtf8 } from "node:buffer";
 import { bytesLine, valueLine } from "../output/one-line.js";
 import { paint, print, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
 
-/** A value in the JSON of a node. */
-export interface Sibling {
-  readonly contentType: string;
-  /** The value in base64. */
-  readonly value: string;
-  readonly expiresAt?: string;
-}
 
-export function printSiblings(siblings: readonly Sibling[]): void {
+export function printSiblings(siblings: readonly ValueAnswer[]): void {
   const rows = siblings.map(({ contentType, value }, index) => {
     const bytes = Buffer.from(value, "base64");
     return [String(index + 1), contentType, String(bytes.length), contentLine(bytes)];

@@ -3,6 +3,7 @@
  * node and try again, and so hide the faults that they want to show.
  */
 
+import type { ProblemAnswer } from "../../api/answers.js";
 import { type Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
 import { tryParseJson } from "../../util/exact-json.js";
@@ -67,7 +68,7 @@ export function isDone({ status }: NodeResponse): boolean {
 /** The code and the sentence of an error. */
 export function problemOf({ status, body }: NodeResponse): { readonly code: string; readonly detail: string } {
   if (status === 0) return { code: "no answer", detail: "the node did not answer" };
-  const { code = "", detail = "" } = (body ?? {}) as { code?: string; detail?: string };
+  const { code = "", detail = "" } = (body ?? {}) as Partial<ProblemAnswer>;
   return { code, detail };
 }
 

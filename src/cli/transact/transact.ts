@@ -1,6 +1,8 @@
 /**
  * `murmur transact`: runs the transaction in a file, which has the items of the client's `transact` as JSON.
  */
+import type { TransactionAnswer } from "../../api/answers.js";
+import type { ProblemAnswer } from "../../api/answers.js";
 import { isUtf8 } from "node:buffer";
 import { MurmurError, type TransactItems, type TransactionKey } from "../../client/client.js";
 import { LIMITS } from "../../core/config/limits.js";
@@ -12,14 +14,13 @@ import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { checkFile, openSource } from "../import/source.js";
 import { type KeyOptions, keyLabel, openForKeys } from "../keys/get-put.js";
-import { contentLine, type Sibling } from "../keys/siblings.js";
+import { contentLine } from "../keys/siblings.js";
 import { counted, print, printJson, say } from "../output/terminal.js";
 
 interface TransactOptions extends KeyOptions {
   readonly idempotencyKey?: string;
 }
 
-type ReadResult = Partial<Sibling> & { readonly context?: string; readonly expiresAt?: string };
 type Fields = Readonly<Record<string, unknown>>;
 
 export async function transact(file: string, options: TransactOptions): Promise<ExitCode> {
@@ -103,11 +104,11 @@ async function printReads(cluster: Cluster, fields: Fields, { json }: TransactOp
     throw new CommandFailure(EXIT.levelNotMet, `${answer.url} does not know transactions: upgrade all nodes`);
   if (answer.status === 400) {
     // `problemFailure` would call a field of the file by the name of an option, which this command does not have.
-    const problem = jsonOf(answer) as { detail?: string };
+    const problem = jsonOf(answer) as Partial<ProblemAnswer>;
     throw new CommandFailure(EXIT.usage, `bad-request: ${problem.detail}`, problem);
   }
   if (answer.status !== 200) throw problemFailure(answer);
-  const { results } = jsonOf(answer) as { results: readonly ReadResult[] };
+  const { results } = jsonOf(answer) as TransactionAnswer;
   for (const [index, read] of (fields.reads as readonly TransactionKey[]).entries()) {
     const { value, contentType, expiresAt, context: version = null } = results[index] ?? {};
     if (json) printJson({ ...read, found: value !== undefined, value, contentType, version, expiresAt });

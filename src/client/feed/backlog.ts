@@ -2,8 +2,8 @@
  * What one watch has yet to read: the cells that have changed or expired since its caller last asked. It has their names
  * and no values, so a slow caller gets the latest states.
  */
+import type { ChangeAnswer } from "../../api/answers.js";
 import { compareBytes, utf8 } from "../../util/bytes.js";
-import type { ChangeAnswer } from "./pages.js";
 
 /** The sort key of a cell, or undefined for the one value of a key that is no row. */
 export type Sort = string | undefined;

@@ -1,6 +1,9 @@
 /**
  * `bucket.changes()`: reads the pages of a feed, drops duplicates, and gives each change a cursor that is safe to keep.
  */
+import { contentsOf } from "../values.js";
+import type { ChangeAnswer } from "../../api/answers.js";
+import type { ChangePageAnswer } from "../../api/answers.js";
 import { createHash } from "node:crypto";
 import { PAGE_CHANGES_MAX, PageGrowth } from "../../util/page-growth.js";
 import { checkKey, checkText } from "../arguments.js";
@@ -8,8 +11,8 @@ import { closable } from "../closable.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { type Circumstances, checkOptions } from "../option-checks.js";
 import type { ClientParts } from "../shared.js";
-import { type Base64Value, expiryOf, plainOf, severalOf, siblingOf, singleOf } from "../values.js";
-import { askForPage, type ChangeAnswer, type PageAnswer, throughOutages } from "./pages.js";
+import { expiryOf, plainOf } from "../values.js";
+import { askForPage, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
 
 export function changesOf<Value>(
@@ -36,7 +39,7 @@ async function* readChanges<Value>(
   let after = options.after ?? "start";
   for (;;) {
     const asked = { ...options, limit: growth.limit };
-    let page: PageAnswer;
+    let page: ChangePageAnswer;
     try {
       page = await throughOutages(shared, bucket, options, () => askForPage(shared, bucket, after, asked));
     } catch (error) {
@@ -89,14 +92,14 @@ export function changeOf<Value>(
   answer: ChangeAnswer,
   type: string | undefined,
 ): WatchedChange<Value> {
-  const { kind, key = "", key64, sort, siblings, context = "" } = answer;
+  const { kind, key = "", key64, sort, context = "" } = answer;
   if (kind === "reset") return { kind };
   const address = { key, ...(key64 !== undefined && { key64 }), ...(sort !== undefined && { sort }) };
   if (kind === "clear") return { kind, ...address, from: answer.from, to: answer.to };
   // A write that reacts to this change must get a later timestamp, as after a read.
   if (key64 === undefined) contexts.onSeen({ bucket, key, sort }, context);
   if (kind === "delete") return { kind, ...address, context };
-  const contents = siblings ? severalOf(siblings.map(siblingOf<Value>)) : singleOf<Value>(answer as Base64Value);
+  const contents = contentsOf<Value>(answer);
   return {
     kind,
     ...address,

@@ -1,6 +1,7 @@
 /**
  * The requests of a reader of a feed. Any node serves any page, so after a failure the same request goes to another one.
  */
+import type { ChangePageAnswer } from "../../api/answers.js";
 import { PAGE_CHANGES_MAX } from "../../util/page-growth.js";
 import { askAny } from "../cluster-call.js";
 import { errorOf, MurmurError } from "../errors.js";
@@ -8,36 +9,11 @@ import { queryOf } from "../listing.js";
 import { warnOnce } from "../option-checks.js";
 import { isTransient } from "../retry.js";
 import type { ClientParts } from "../shared.js";
-import type { Base64Value } from "../values.js";
 import { outageMs, pause } from "../waiting.js";
 import type { ChangesOptions } from "./types.js";
 
-export interface ValueAnswer extends Base64Value {
-  readonly expiresAt?: string;
-}
 
-/** A change in the answer of a node. */
-export interface ChangeAnswer extends Partial<ValueAnswer> {
-  readonly kind: "put" | "delete" | "clear" | "reset";
-  readonly key?: string;
-  readonly key64?: string;
-  readonly sort?: string | undefined;
-  readonly siblings?: readonly ValueAnswer[];
-  readonly context?: string;
-  readonly fence?: number;
-  readonly from?: string;
-  readonly to?: string;
-}
 
-export interface PageAnswer {
-  readonly changes: readonly ChangeAnswer[];
-  readonly next: string;
-  readonly hasMore: boolean;
-  readonly markAt: string;
-  readonly lagMs: number;
-  /** The type of the values, if they are counters, sets or maps. */
-  readonly type?: string;
-}
 
 /** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */
 const WAIT_MS = 5000;
@@ -47,7 +23,7 @@ export async function askForPage(
   bucket: string,
   after: string,
   { prefix, key, limit = PAGE_CHANGES_MAX, merge, follow, signal, timeoutMs = shared.timeoutMs }: ChangesOptions,
-): Promise<PageAnswer> {
+): Promise<ChangePageAnswer> {
   const { world, nodeLimits } = shared;
   const waitMs = follow === false ? 0 : WAIT_MS;
   const waitsUntilMs = world.nowMs() + waitMs;
@@ -62,7 +38,7 @@ export async function askForPage(
     if (!(error instanceof MurmurError) || error.code !== "not-found") throw error;
     throw errorOf({ ...error, code: "no-feed", detail: `${error.node} has no feeds: it needs release 0.3.0 or later` });
   });
-  const page = json as PageAnswer;
+  const page = json as ChangePageAnswer;
   if (Array.isArray(page.changes) && typeof page.next === "string") return page;
   throw errorOf({ code: "bad-answer", detail: "the node did not answer with a page of changes", node: from.url });
 }

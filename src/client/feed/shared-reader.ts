@@ -2,11 +2,12 @@
  * The reader that all watches of a client in one bucket share, because a node takes a limited number of readers. It only
  * tells each watch what has changed.
  */
+import type { ChangeAnswer } from "../../api/answers.js";
 import { listenForAbort } from "../arguments.js";
 import type { MurmurError } from "../errors.js";
 import type { ClientParts } from "../shared.js";
 import { isExpiry } from "./changes.js";
-import { askForPage, type ChangeAnswer, throughOutages, warnOfOutage } from "./pages.js";
+import { askForPage, throughOutages, warnOfOutage } from "./pages.js";
 import type { ChangesOptions, WatchOptions } from "./types.js";
 import { Turns } from "./watch-reads.js";
 

@@ -1,19 +1,20 @@
 /**
  * The requests by which a watch reads its key: at QUORUM, through outages, and in turns with the client's other watches.
  */
+import type { BatchAnswer } from "../../api/answers.js";
+import type { ChangeAnswer } from "../../api/answers.js";
 import { listenForAbort } from "../arguments.js";
 import { askAny, learnNow } from "../cluster-call.js";
 import { type ErrorFacts, errorOf } from "../errors.js";
 import type { Abort } from "../options.js";
 import type { ClientParts } from "../shared.js";
 import type { Sort } from "./backlog.js";
-import { askForPage, type ChangeAnswer, isInListing, throughOutages } from "./pages.js";
+import { askForPage, isInListing, throughOutages } from "./pages.js";
 import type { WatchOptions } from "./types.js";
 
 /** The state of a key or cell. `type` is that of its value, if that is a counter, set or map. */
 export type State = ChangeAnswer & { readonly type?: string | undefined };
 
-type ReadAnswer = State & ErrorFacts & { readonly status: number };
 
 const BATCH_CELLS_MAX = 200;
 /** Thousands of watches may begin, or see an expiry, at the same moment. Only so many of them ask at once. */
@@ -82,10 +83,10 @@ export class WatchReads {
     });
     if (!answer) return [];
     const states: State[] = [];
-    for (const [index, item] of (answer.json as { results: readonly ReadAnswer[] }).results.entries()) {
+    for (const [index, item] of (answer.json as BatchAnswer).results.entries()) {
       if (![200, 300, 404].includes(item.status)) {
         if (sorts.length > 1) break;
-        throw errorOf({ ...item, node: answer.from.url });
+        throw errorOf({ ...(item as ErrorFacts), node: answer.from.url });
       }
       states.push({ ...item, kind: item.status === 404 ? "delete" : "put", key, sort: sorts[index] });
     }

@@ -4,6 +4,7 @@
  * The shared reader tells a watch what has changed, and the watch reads that when its caller asks for the next state. Its
  * reads follow one another, so no key or cell goes back.
  */
+import type { ChangeAnswer } from "../../api/answers.js";
 import { checkKey } from "../arguments.js";
 import { closable } from "../closable.js";
 import { badRequest } from "../errors.js";
@@ -11,7 +12,6 @@ import { checkOptions } from "../option-checks.js";
 import type { ClientParts } from "../shared.js";
 import { Backlog, type Work } from "./backlog.js";
 import { AT_QUORUM, changeOf, YieldedStates } from "./changes.js";
-import type { ChangeAnswer } from "./pages.js";
 import type { Following, Watch } from "./shared-reader.js";
 import type { WatchedChange, WatchOptions } from "./types.js";
 import { type State, WatchReads } from "./watch-reads.js";

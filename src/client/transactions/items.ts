@@ -3,18 +3,19 @@
  * refused, because a misspelled condition would let the transaction commit when it should not.
  */
 
+import type { ValueAnswer } from "../../api/answers.js";
 import { asBuffer } from "../../util/bytes.js";
 import { nearestName } from "../../util/text.js";
 import { withFields } from "../../util/with-fields.js";
 import { checkBucket, checkKey, hasNoVersion, ttlOf, versionOf } from "../arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
 import type { KeyOrCell } from "../options.js";
-import { type Base64Value, encodeInPlace } from "../values.js";
+import { encodeInPlace } from "../values.js";
 import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
 
 export type SentCheck = Omit<TransactionCheck, "version">;
 
-export interface SentWrite extends SentCheck, Partial<Base64Value> {
+export interface SentWrite extends SentCheck, Partial<ValueAnswer> {
   readonly delete?: true;
   readonly ttl?: string | undefined;
   readonly fence?: number | undefined;

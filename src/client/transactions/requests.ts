@@ -2,6 +2,9 @@
  * The two uses of `POST /v1/transaction`: reading keys at one moment, and committing writes under conditions.
  */
 
+import type { ItemAnswer } from "../../api/answers.js";
+import type { TransactionAnswer } from "../../api/answers.js";
+import type { TransactionRefusalAnswer } from "../../api/answers.js";
 import { utf8 } from "../../util/bytes.js";
 import { withFields } from "../../util/with-fields.js";
 import { idempotencyKeyOf } from "../arguments.js";
@@ -12,24 +15,17 @@ import { coveringKeys, FunctionScope } from "../function-scope.js";
 import { jsonOf } from "../json.js";
 import { begin, type Call, type CallBounds } from "../operation.js";
 import type { ClientParts } from "../shared.js";
-import type { Base64Value } from "../values.js";
 import { withRetries } from "../waiting.js";
 import { checkedKey, checkFields, encodeItems, type SentItems } from "./items.js";
 import type { TransactItems, TransactionKey, TransactOptions, TransactResult } from "./types.js";
 
 /** What a key holds. All fields are undefined if it has no value. */
-export interface Stored extends Partial<Base64Value> {
-  readonly version?: string;
+export interface Stored extends Pick<ItemAnswer, "value" | "contentType" | "expiresAt"> {
+  readonly version?: string | undefined;
 }
 
 /** The body of an answer: `results` with the status 200, or `failed` with 412. */
-interface Answer {
-  readonly code?: string;
-  /** Whether the refusal also holds for all other attempts. */
-  readonly remembered?: boolean;
-  readonly results?: readonly (Base64Value & { readonly status: number; readonly context: string })[];
-  readonly failed?: readonly { readonly list: keyof SentItems; readonly index: number }[];
-}
+type Answer = Partial<TransactionAnswer & TransactionRefusalAnswer>;
 
 interface Request {
   readonly body: SentItems | { readonly reads: readonly TransactionKey[] };

@@ -11,6 +11,7 @@
  *     Content-Type     kept with the value, and never trusted
  */
 
+import { ENVELOPE_TYPE } from "../../api/headers.js";
 import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { base64urlDecoded } from "../../api/address.js";
@@ -233,7 +234,6 @@ export function idWithStampRefusal(
   return badRequest(`${place}a write with a timestamp takes no Idempotency-Key: it can be repeated as it is`);
 }
 
-export const ENVELOPE_TYPE = "application/vnd.murmur+json";
 
 /** The content type to store for the header of a request, or what is wrong with it. */
 export function contentTypeToStore(header: string | undefined, bytesMax: number): string | Problem {

@@ -1,6 +1,7 @@
 /**
  * Requests to the node that the page came from, with the token of this tab.
  */
+import type { BatchAnswer, KeyPageAnswer } from "#built/api/answers.js";
 import { useEffect, useState } from "../lib/preact.js";
 import { remembered } from "../parts/shell.js";
 
@@ -57,24 +58,9 @@ export async function ask<Report>(path: string, options?: RequestInit): Promise<
   return answer.json();
 }
 
-export interface BatchResult {
-  readonly status: number;
-  readonly detail?: string;
-  readonly mayHaveApplied?: boolean;
-  readonly value?: string;
-  readonly fence?: number;
-}
-
-export async function batch<More = object>(body: string): Promise<readonly (BatchResult & More)[]> {
+export async function batch(body: string): Promise<BatchAnswer["results"]> {
   const options = { method: "POST", headers: { "content-type": "application/json" }, body };
-  return (await ask<{ readonly results: readonly (BatchResult & More)[] }>("v1/batch", options)).results;
-}
-
-export interface KeyPage {
-  readonly keys: readonly string[];
-  /** The keys that are not text, in base64url. */
-  readonly keys64?: readonly string[];
-  readonly next: string | null;
+  return (await ask<BatchAnswer>("v1/batch", options)).results;
 }
 
 /** The most pages of a node that make one page on the screen. */
@@ -102,10 +88,10 @@ export async function filledPage<Item>(
 }
 
 /** The next keys of a bucket: `keysMax` at most, and fewer if they are far apart. */
-export async function listKeys(bucket: string, start: string | undefined, keysMax: number): Promise<KeyPage> {
+export async function listKeys(bucket: string, start: string | undefined, keysMax: number): Promise<KeyPageAnswer> {
   const keys64: string[] = [];
   const { items: keys, next } = await filledPage(start, keysMax, async (after, limit) => {
-    const page: KeyPage = await ask(`v1/buckets/${encodeURIComponent(bucket)}/keys${queryOf({ limit, after })}`);
+    const page: KeyPageAnswer = await ask(`v1/buckets/${encodeURIComponent(bucket)}/keys${queryOf({ limit, after })}`);
     keys64.push(...(page.keys64 ?? []));
     return { items: page.keys, next: page.next };
   });

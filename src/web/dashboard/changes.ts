@@ -1,7 +1,7 @@
 /**
  * The changes of a bucket or of one key, as they come from the bucket's feed.
  */
-import type { ChangeAnswer, ChangePageAnswer } from "#built/api/answers.js";
+import type { ChangeAnswer, ChangePageAnswer, ValueAnswer } from "#built/api/answers.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { linkTo, Section } from "../parts/shell.js";
@@ -9,7 +9,7 @@ import { counted, shellWord } from "../parts/words.js";
 import { ask, queryOf, Refusal } from "./api.js";
 import { type Column, table } from "./table.js";
 import { keyText, withCode } from "./texts.js";
-import { type Content, Value } from "./values.js";
+import { Value } from "./values.js";
 
 const SHOWN_MAX = 10;
 const PAGE_CHANGES = 100;
@@ -140,7 +140,7 @@ function nameOf(bucket: string, { key, sort }: ChangeAnswer): VNode {
 function stateOf(change: ChangeAnswer): VNode | VNode[] {
   const { kind, from, to, siblings = [change] } = change;
   // The page does not ask for JSON values, so each has its bytes.
-  if (kind === "put") return (siblings as Content[]).map((content) => h(Value, { content, form: "short" }));
+  if (kind === "put") return (siblings as ValueAnswer[]).map((content) => h(Value, { content, form: "short" }));
   if (kind === "delete") return html`<span class="quiet">deleted</span>`;
   const bounds = html`${from !== undefined && html` from ${keyText(from)}`}${to !== undefined && html` before ${keyText(to)}`}`;
   return html`<span class="quiet">all cells${bounds} are cleared</span>`;

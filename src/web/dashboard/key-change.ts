@@ -4,16 +4,14 @@
  * In an agreed bucket that is a condition of the write. Other buckets have no conditions, and a register takes any later write
  * whatever its context is. So the key is read again just before the write.
  */
+import type { ValueAnswer } from "#built/api/answers.js";
 import type { ClusterStatus } from "#built/api/reports/reports.js";
 import { batch, Refusal } from "./api.js";
 import type { KeyName } from "./texts.js";
-import type { Content } from "./values.js";
-
-export type Expiring = Content & { readonly expiresAt?: string | undefined };
 
 export interface Stored {
   /** The values of the key: none, one, or several siblings. */
-  readonly contents: readonly Expiring[];
+  readonly contents: readonly ValueAnswer[];
   readonly context: string;
 }
 
@@ -28,7 +26,7 @@ export interface Shown {
 
 export interface Change {
   /** The fields of a write in a batch. */
-  readonly fields: { readonly delete?: true } & Partial<Content> & { readonly ttl?: string | undefined };
+  readonly fields: { readonly delete?: true } & Partial<ValueAnswer> & { readonly ttl?: string | undefined };
   /** The operation on a counter, a set or a map, as JSON. It is sent as it was typed, so that its numbers keep their digits. */
   readonly operation?: string;
   /** The user wants the change whatever the key holds by now. */
@@ -41,9 +39,12 @@ export type Outcome = "done" | "outdated" | "outlived";
 /** Only a batch tells when values expire, and a change must keep that. Throws why the read has failed. */
 export async function readStored(name: KeyName, level: string): Promise<Stored> {
   const request = { reads: [name], r: level, readRepair: "never", merge: "never", details: true };
-  const [result] = await batch<Expiring & { siblings?: Expiring[]; context?: string }>(JSON.stringify(request));
+  const [result] = await batch(JSON.stringify(request));
   if (result?.context === undefined) throw new Error(result?.detail);
-  return { contents: result.status === 200 ? [result] : (result.siblings ?? []), context: result.context };
+  return {
+    contents: result.status === 200 ? [result as ValueAnswer] : (result.siblings ?? []),
+    context: result.context,
+  };
 }
 
 /** Makes a change, unless the value is outdated. Throws why the change has failed. */

@@ -1,6 +1,7 @@
 /**
  * The screen of keys: a field to look one up, and what its address names: buckets, keys, the cells of a row, or a key.
  */
+import type { CellAnswer, CellPageAnswer, ValueAnswer } from "#built/api/answers.js";
 import type { Overview } from "#built/api/reports/survey-reports.js";
 import { type ComponentChildren, h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { useHistoryState } from "../parts/hooks.js";
@@ -12,9 +13,7 @@ import { Changes, useChanges } from "./changes.js";
 import { Key } from "./key.js";
 import { type Column, table } from "./table.js";
 import { keyText, whenLoaded } from "./texts.js";
-import { type Content, key64Of, Value } from "./values.js";
-
-type Cell = Partial<Content> & { readonly sort: string; readonly siblings?: readonly Content[] };
+import { key64Of, Value } from "./values.js";
 
 export const PAGE_ITEMS = 60;
 
@@ -154,14 +153,14 @@ function Cells({
   readonly round: number;
 }): VNode {
   const path = `v1/buckets/${encodeURIComponent(bucket)}/partitions64/${key64Of(key)}`;
-  const columns: Column<Cell>[] = [
+  const columns: Column<CellAnswer>[] = [
     {
       title: "Cell",
       cell: ({ sort }) => html`<a class="mono key" href=${linkTo("keys", bucket, key, sort)}>${keyText(sort)}</a>`,
     },
     {
       title: "Value",
-      cell: (cell) => (cell.siblings ?? [cell as Content]).map((content) => h(Value, { content, form: "short" })),
+      cell: (cell) => (cell.siblings ?? [cell as ValueAnswer]).map((content) => h(Value, { content, form: "short" })),
     },
   ];
   const { actions, content, start, goTo } = usePages(
@@ -180,12 +179,10 @@ function cellQueryOf(start: string | undefined): CellQuery {
   return JSON.parse(start ?? "{}");
 }
 
-async function cellsAt(path: string, query: CellQuery): Promise<{ cells: readonly Cell[]; next: string | null }> {
+async function cellsAt(path: string, query: CellQuery): Promise<CellPageAnswer> {
   const bound = query.reverse === undefined ? "from" : "to";
   const { items: cells, next } = await filledPage(query[bound], PAGE_ITEMS, async (position, limit) => {
-    const page = await ask<{ cells: Cell[]; next: string | null }>(
-      path + queryOf({ ...query, [bound]: position, limit }),
-    );
+    const page = await ask<CellPageAnswer>(path + queryOf({ ...query, [bound]: position, limit }));
     return { items: page.cells, next: page.next };
   });
   return { cells, next: next === null ? null : JSON.stringify({ ...query, [bound]: next }) };

@@ -1,15 +1,9 @@
 /**
  * Users' values on the page. Whatever their content type says, they are shown as text or as bytes, and never run.
  */
+import type { ValueAnswer } from "#built/api/answers.js";
 import { html, useMemo, type VNode } from "../lib/preact.js";
 import { bytesText } from "../parts/words.js";
-
-/** A value as the API has it in JSON. */
-export interface Content {
-  readonly contentType: string;
-  /** The bytes of the value, in base64. */
-  readonly value: string;
-}
 
 const SHOWN_MAX = { full: 20_000, short: 160 };
 const HEX_BYTES = { full: 256, short: 16 };
@@ -35,9 +29,10 @@ export function textOf(base64: string): string | undefined {
   }
 }
 
-export const sizeOf = ({ value }: Content): string => bytesText(Math.floor((value.replaceAll("=", "").length * 3) / 4));
+export const sizeOf = ({ value }: ValueAnswer): string =>
+  bytesText(Math.floor((value.replaceAll("=", "").length * 3) / 4));
 
-export function Value({ content, form }: { readonly content: Content; readonly form: "full" | "short" }): VNode {
+export function Value({ content, form }: { readonly content: ValueAnswer; readonly form: "full" | "short" }): VNode {
   const { value, contentType } = content;
   return useMemo(() => {
     const text = textOf(value);

@@ -1,14 +1,12 @@
 /**
  * The lesson about siblings, with the shopping cart of the Dynamo paper.
  */
+import type { SiblingsAnswer } from "../../../api/answers.js";
 import { expect, type Lesson } from "../lesson.js";
 import { tracePictureOf } from "../requests.js";
 
 type Cart = readonly string[];
 
-interface Siblings {
-  readonly siblings: readonly { readonly value: string }[];
-}
 
 const FIRST: Cart = ["milk"];
 const OF_ADA: Cart = ["milk", "tea"];
@@ -69,7 +67,7 @@ export const CART: Lesson = {
           action: "Heal and read",
           async run() {
             await lab.heal();
-            const answer = await lab.get<Siblings>(left, key, "r=ALL", { expected: 300 });
+            const answer = await lab.get<SiblingsAnswer>(left, key, "r=ALL", { expected: 300 });
             const carts = answer.body.siblings.map(({ value }) => JSON.parse(atob(value)) as Cart);
             context = answer.context;
             return {

@@ -4,6 +4,7 @@
  * This is the hot path of the HTTP server: no promise, no URL object, one array of headers.
  */
 
+import { ENVELOPE_TYPE } from "../../../api/headers.js";
 import { hash } from "node:crypto";
 import { performance } from "node:perf_hooks";
 import type { Address } from "../../../api/address.js";
@@ -21,7 +22,7 @@ import type { Content } from "../../../core/crdt/lattice.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { problemOf } from "../../edge/failure-problems.js";
-import { acceptsEnvelope, addTiming, ENVELOPE_TYPE, isActiveContent, keyHeaders, startMs, tookMs } from "../headers.js";
+import { acceptsEnvelope, addTiming, isActiveContent, keyHeaders, startMs, tookMs } from "../headers.js";
 import { unmetStatus } from "../preconditions.js";
 import { rememberingParser } from "../repeated-query.js";
 import type { HttpResponse } from "../server/http-call.js";
