@@ -85,6 +85,17 @@ export const PROBLEM = z.object({
     description: "The limits of this node that the request exceeds, by name. A request within them is accepted.",
     additionalProperties: { type: "number" },
   }).optional(),
+  parameter: text(
+    "The query parameter, option or header that is refused, by the name that the request gave it.",
+  ).optional(),
+  missing: withJsonSchema<"bucket" | "path" | "parameter">({
+    type: "string",
+    description: "What the node does not have: bucket, path, or parameter. Later versions may add others.",
+  }).optional(),
+  existing: withJsonSchema<"member">({
+    type: "string",
+    description: "What cannot be added, because it is there already: member. Later versions may add others.",
+  }).optional(),
 });
 
 const oneOf = <const Name extends string>(names: readonly Name[], more = {}) =>

@@ -88,4 +88,3 @@ export const ANSWER_HEADERS = {
 
 /** A GET that accepts this type gets the envelope: the value with all that is known about it. */
 export const ENVELOPE_TYPE = "application/vnd.murmur+json";
-

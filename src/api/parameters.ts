@@ -18,7 +18,7 @@ import type { CollectionPart } from "./collection-parts.js";
 import { withPart } from "./collection-parts.js";
 import type { Json } from "./json-schemas.js";
 import { COUNT_SCHEMA, DURATION_SCHEMA, NEVER_SCHEMA } from "./json-schemas.js";
-import { badRequest, limitProblem, ONLY_AGREED, Problem, quoted } from "./problem.js";
+import { badParameter, badRequest, limitProblem, ONLY_AGREED, Problem, quoted } from "./problem.js";
 
 /** The parameters of one request, with the defaults of its bucket. */
 export interface KeyQuery {
@@ -468,8 +468,8 @@ export function sortBytesMax({ dynamodb }: BucketConfig, { keyBytesMax }: Limits
 
 /** What is wrong with a sort key. */
 export function sortRefusal(sort: Uint8Array, bytesMax: number, name = "sort"): Problem | undefined {
-  if (sort.length === 0) return badRequest(`${name} is empty; a sort key has 1 to ${bytesMax} bytes`);
-  return sort.length > bytesMax ? badRequest(`${name} has ${sort.length} bytes; the limit is ${bytesMax}`) : undefined;
+  if (sort.length === 0) return badParameter(name, ` is empty; a sort key has 1 to ${bytesMax} bytes`);
+  return sort.length > bytesMax ? badParameter(name, ` has ${sort.length} bytes; the limit is ${bytesMax}`) : undefined;
 }
 
 export const REVERSE: QueryParameter = flag(

@@ -103,6 +103,9 @@ export interface Counts {
   readonly mayHaveApplied: boolean;
 }
 
+/** What a problem is about, so that no program has to read its detail. */
+export type ProblemSubject = Pick<ProblemAnswer, "parameter" | "missing" | "existing">;
+
 export class Problem {
   constructor(
     readonly code: ProblemCode,
@@ -112,6 +115,7 @@ export class Problem {
     readonly counts?: Partial<Counts>,
     /** The limits of this node that the request exceeds, by name, so that a client can keep to them. */
     readonly limits?: Partial<Limits>,
+    readonly subject?: ProblemSubject,
   ) {}
 
   get status(): number {
@@ -119,7 +123,11 @@ export class Problem {
   }
 
   withHeaders(more: readonly string[]): Problem {
-    return new Problem(this.code, this.detail, [...this.headers, ...more], this.counts, this.limits);
+    return new Problem(this.code, this.detail, [...this.headers, ...more], this.counts, this.limits, this.subject);
+  }
+
+  about(subject: ProblemSubject): Problem {
+    return new Problem(this.code, this.detail, this.headers, this.counts, this.limits, subject);
   }
 
   /** The body: the members of RFC 9457 first, then ours. */
@@ -138,6 +146,7 @@ export class Problem {
       alive,
       mayHaveApplied,
       limits: this.limits,
+      ...this.subject,
     };
   }
 
@@ -146,10 +155,17 @@ export class Problem {
   }
 }
 
-export const NO_SUCH_PATH: Problem = new Problem("not-found", "no such path; /openapi.json lists all paths");
+export const NO_SUCH_PATH: Problem = new Problem("not-found", "no such path; /openapi.json lists all paths").about({
+  missing: "path",
+});
 
 export function badRequest(detail: string): Problem {
   return new Problem("bad-request", detail);
+}
+
+/** The refusal of a parameter. Its detail is the parameter's name, followed by `rest`. */
+export function badParameter(parameter: string, rest: string): Problem {
+  return badRequest(parameter + rest).about({ parameter });
 }
 
 /** The problem of a request that exceeds `limits`. */

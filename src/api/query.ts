@@ -44,7 +44,7 @@ import {
   WAIT,
   WRITE_LEVEL,
 } from "./parameters.js";
-import { badRequest, type Problem, quoted } from "./problem.js";
+import { badParameter, badRequest, type Problem, quoted } from "./problem.js";
 
 function isOfRange(operation: string): boolean {
   return operation === "range" || operation === "range-delete";
@@ -70,9 +70,9 @@ export function cellRefusal(
   if (isOfRange(operation) || (sort !== undefined) === (bucket.cells !== undefined)) return undefined;
   const { type } = bucket;
   if (sort !== undefined)
-    return badRequest(`${place}sort addresses a cell of a row bucket, and this one is of type ${type}`);
+    return badParameter(`${place}sort`, ` addresses a cell of a row bucket, and this one is of type ${type}`);
   const all = ALL_CELLS[operation] ?? "";
-  return badRequest(`${place}sort is missing: in this bucket a key has many cells, and sort names one${all}`);
+  return badParameter(`${place}sort`, ` is missing: in this bucket a key has many cells, and sort names one${all}`);
 }
 
 export type Operation = "read" | "put" | "post" | "delete" | "list" | "find" | "range" | "range-delete" | "changes";
@@ -111,7 +111,7 @@ function presentName(operation: Operation, given: string): string {
 /** A problem that names the parameter as the client did. */
 export function inWordsOf(given: string, name: string, problem: Problem): Problem {
   const isOther = given !== name && problem.detail.startsWith(`${name} `);
-  return isOther ? badRequest(`${given}${problem.detail.slice(name.length)}`) : problem;
+  return isOther ? badParameter(given, problem.detail.slice(name.length)) : problem.about({ parameter: given });
 }
 
 /** The parameters of a request that gives none. */
@@ -168,14 +168,15 @@ export function parseQuery(
     const name = presentName(operation, given);
     const parameter = PARAMETERS[operation].get(name);
     if (parameter === undefined) return unknownParameter(operation, given);
-    if (seen.includes(name) && parameter.schema.type !== "array") return badRequest(`${name} is given twice`);
+    if (seen.includes(name) && parameter.schema.type !== "array") return badParameter(name, ` is given twice`);
     seen.push(name);
     const problem = parameter.take(query, value, bucket, limits);
     if (problem !== undefined) return inWordsOf(given, name, problem);
   }
-  if (query.isCount && seen.includes("limit")) return badRequest("limit: a count has none; leave one of them out");
+  if (query.isCount && seen.includes("limit"))
+    return badParameter("limit", ": a count has none; leave one of them out");
   if (seen.includes("clear") && seen.includes("limit"))
-    return badRequest("limit: a clear has none; leave one of them out");
+    return badParameter("limit", ": a clear has none; leave one of them out");
   return cellRefusal(operation, query.sort, bucket) ?? query;
 }
 
@@ -184,7 +185,10 @@ function unknownParameter(operation: Operation, name: string): Problem {
   const nearest = nearestName(name, names);
   const remedy = nearest === undefined ? "" : `; did you mean ${nearest}?`;
   const subject = operation === "changes" ? "feed" : operation;
-  return badRequest(`unknown parameter ${quoted(name)}: a ${subject} takes ${names.join(", ")}${remedy}`);
+  return badRequest(`unknown parameter ${quoted(name)}: a ${subject} takes ${names.join(", ")}${remedy}`).about({
+    missing: "parameter",
+    parameter: name,
+  });
 }
 
 /** The most keys or cells on a page if the request has no `limit`. */

@@ -2,8 +2,7 @@
  * Batches: many reads and writes in one request, `POST /v1/batch`. Each item has its own result or error.
  */
 
-import type { BatchAnswer } from "../api/answers.js";
-import type { ItemAnswer } from "../api/answers.js";
+import type { BatchAnswer, ItemAnswer } from "../api/answers.js";
 import { asBuffer } from "../util/bytes.js";
 import {
   checkBucket,
@@ -287,7 +286,6 @@ function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, plac
   const ttl = ttlOf(write.ttl);
   return { bucket, key, sort, value, contentType, ttl, context, stamp, idempotencyKey, ifAbsent, ifVersion, fence };
 }
-
 
 function readResult(item: ItemAnswer, node: string, type: string | undefined): BatchReadResult {
   const { status, value, contentType, context = "", siblings = [] } = item;

@@ -7,10 +7,10 @@ import { tryParseJson } from "../util/exact-json.js";
 import { checkedTimeout } from "./arguments.js";
 import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
+import { lackOfRelease, problemSubjectOf } from "./earlier-releases.js";
 import { MurmurError, promised } from "./errors.js";
-import { lackOfRelease } from "./new-in-writes.js";
 import { begin, type Call, type CallBounds } from "./operation.js";
-import { type AttemptFailure, isTransient } from "./retry.js";
+import { type AttemptFailure, isTransient, parsedProblem } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
 import type { ClientParts } from "./shared.js";
 
@@ -75,18 +75,16 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
 
 /** During a rolling upgrade another node may know the parameter already. */
 function refusalOfOldNode(body: Uint8Array, { url: node }: Endpoint): AttemptFailure | undefined {
-  const { detail: said } = (parsedAnswer(body) ?? {}) as { detail?: unknown };
-  const parameter = /^unknown parameter ("\w+")/.exec(String(said))?.[1];
-  if (parameter === undefined) return undefined;
-  const detail = `${node} does not know the parameter ${parameter}: it needs release 0.3.0 or later`;
+  const { missing, parameter } = problemSubjectOf(parsedProblem(body));
+  if (missing !== "parameter") return undefined;
+  const detail = `${node} does not know the parameter "${parameter}": it needs release 0.3.0 or later`;
   return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
 }
 
 /** The same for a write: the node has done nothing, and another one may be upgraded already. */
 export function writeRefusalOfOldNode({ status, body }: HttpAnswer, node: string): AttemptFailure | undefined {
   if (status !== 400) return undefined;
-  const { detail: said } = (parsedAnswer(body) ?? {}) as { detail?: unknown };
-  const detail = lackOfRelease(node, said);
+  const detail = lackOfRelease(node, parsedProblem(body).detail);
   if (detail === undefined) return undefined;
   return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
 }

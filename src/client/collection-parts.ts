@@ -4,8 +4,10 @@
  * Nodes of earlier releases refuse these reads, and a long question does not fit into a request's address. In both
  * cases the whole value is read instead, so the calls always work.
  */
-import { badRequest, MurmurError } from "./errors.js";
+
+import { badRequest } from "./errors.js";
 import type { GetResult, MapFields } from "./options.js";
+import { missingIn } from "./problem-subjects.js";
 import { innerValue, readOf } from "./values.js";
 
 /** Reads the key. `parameters` is a part of the query, with `&` at its end, or empty for the whole value. */
@@ -43,8 +45,7 @@ async function readPart<Part>(read: ReadKey, parameters: string, partOf: (whole:
       const result = await read(parameters);
       return result.found ? (innerValue<Part>(result.value) as Part) : partOf(result);
     } catch (error) {
-      const isUnknown = error instanceof MurmurError && /unknown parameter "(has|size|field)"/.test(error.message);
-      if (!isUnknown) throw error;
+      if (missingIn(error) !== "parameter") throw error;
     }
   }
   return partOf(await read(""));

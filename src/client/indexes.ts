@@ -1,8 +1,7 @@
 /**
  * The class behind `bucket.index(name)`: queries of a secondary index, page by page.
  */
-import type { FoundAnswer } from "../api/answers.js";
-import type { FoundPageAnswer } from "../api/answers.js";
+import type { FoundAnswer, FoundPageAnswer } from "../api/answers.js";
 import { hedgeOf, levelOf } from "./arguments.js";
 import { closable } from "./closable.js";
 import { askAny } from "./cluster-call.js";
@@ -15,7 +14,6 @@ import { checkOptions } from "./option-checks.js";
 import type { Abort } from "./options.js";
 import type { ClientParts } from "./shared.js";
 import { contentsOf, expiryOf } from "./values.js";
-
 
 export function checkIndexName(call: string, name: string): void {
   if (typeof name !== "string" || !/^[\w-]{1,64}$/.test(name)) {

@@ -2,10 +2,7 @@
  * Lists: the keys of a bucket, and the cells of a key in a row bucket, page by page.
  */
 
-import type { CellPageAnswer } from "../api/answers.js";
-import type { DeletedAnswer } from "../api/answers.js";
-import type { KeyPageAnswer } from "../api/answers.js";
-import type { CellAnswer } from "../api/answers.js";
+import type { CellAnswer, CellPageAnswer, DeletedAnswer, KeyPageAnswer } from "../api/answers.js";
 import { compareBytes, utf8 } from "../util/bytes.js";
 import { partitionPath } from "../util/network.js";
 import { checkKey, checkText, levelOf } from "./arguments.js";
@@ -118,7 +115,6 @@ export function* untilAborted<Item>(
     if (signal?.aborted) throw signal.reason;
   }
 }
-
 
 export async function rangeOf<Value>(
   shared: ClientParts,

@@ -2,12 +2,14 @@
  * A call from its start to its result: chooses a node, sends the request, hedges it when the node is slow, and retries it
  * when it fails. Every call of the client goes through here. It says what to send, and which answers are final.
  */
+
 import { checkedTimeout, listenForAbort } from "./arguments.js";
 import { Attempts, type ClusterClock, clockMsOf } from "./cluster-clock.js";
 import type { Endpoint, InFlightRequest } from "./connection/endpoint.js";
 import type { HttpAnswer, HttpOutcome, HttpRequest } from "./connection/messages.js";
-import { ClosedError, errorOf, type MurmurError, TimeoutError } from "./errors.js";
+import { ClosedError, type MurmurError, TimeoutError } from "./errors.js";
 import type { Abort, CallOptions } from "./options.js";
+import { errorOfAttempt } from "./problem-subjects.js";
 import {
   type AttemptFailure,
   backoffMs,
@@ -280,7 +282,7 @@ class Operation {
     this.isUnknown ||= failure.mayHaveApplied;
     // Nodes of earlier releases refuse a repeated write. The caller then gets the error of the attempt before.
     const isTooOld = this.wasMarked && failure.status === 400;
-    if (!isTooOld) this.lastError = errorOf({ ...failure, mayHaveApplied: this.isUnknown });
+    if (!isTooOld) this.lastError = errorOfAttempt({ ...failure, mayHaveApplied: this.isUnknown });
     endpoint.rest(world.nowMs(), restMsAfter(failure, limits));
     learner.refreshSoon();
     if (failure.limits !== undefined) nodeLimits.observe(failure.limits);

@@ -8,10 +8,12 @@
  */
 
 import type { ProblemAnswer } from "../api/answers.js";
+import type { ProblemCode, ProblemSubject } from "../api/problem.js";
 import { type Backoff, fullJitterMs } from "../util/backoff.js";
 import { asBuffer } from "../util/bytes.js";
 import { fraction, type Random } from "../util/seeded-random.js";
 import type { HttpOutcome } from "./connection/messages.js";
+import { problemSubjectOf } from "./earlier-releases.js";
 import type { ErrorFacts } from "./errors.js";
 import type { ClientLimits } from "./limits.js";
 
@@ -35,12 +37,21 @@ interface Failure {
  */
 type RetryRule = "free" | "owners" | "budget" | "never";
 
+type FailureCode = ProblemCode | "connection";
+
 /** The codes with which a node refuses before any work. Another node may accept the request. */
-const REFUSED_HERE = new Set(["clock-skew", "overloaded"]);
+const REFUSED_HERE: ReadonlySet<string> = new Set<FailureCode>(["clock-skew", "overloaded"]);
 /** The codes of a node that serves no requests at all now. */
-const SERVES_NOBODY = new Set(["unavailable", "clock-skew", "draining"]);
+const SERVES_NOBODY: ReadonlySet<string> = new Set<FailureCode>(["unavailable", "clock-skew", "draining"]);
 /** The codes after which it is safe to repeat a read, or a write that was certainly not applied. */
-const REPEATABLE = new Set(["failed", "timeout", "disk-full", "internal", "connection", "index-building"]);
+const REPEATABLE: ReadonlySet<string> = new Set<FailureCode>([
+  "failed",
+  "timeout",
+  "disk-full",
+  "internal",
+  "connection",
+  "index-building",
+]);
 
 export function retryRuleFor(failure: Failure, wasUnsent: boolean, isIdempotent = false): RetryRule {
   if (wasUnsent || failure.code === "draining") return "free";
@@ -80,7 +91,7 @@ export function backoffMs(retries: number, backoff: Backoff, random: Random): nu
 }
 
 /** With these codes, `mayHaveApplied` in the node's answer is reliable. */
-const TRUSTED = new Set([
+const TRUSTED: ReadonlySet<string> = new Set<FailureCode>([
   "unavailable",
   "timeout",
   "failed",
@@ -95,7 +106,8 @@ const TRUSTED = new Set([
 export type ServerLimits = Readonly<Record<string, unknown>>;
 
 /** Why one attempt has failed, as the node has told it or as the connection shows. */
-export type AttemptFailure = Failure & ErrorFacts & { readonly limits?: ServerLimits | undefined };
+export type AttemptFailure = Failure &
+  ErrorFacts & { readonly limits?: ServerLimits | undefined; readonly subject?: ProblemSubject };
 
 /** The failure behind an answer that is an error, or behind a missing answer. `node` is the address of the node. */
 export function failureOf(outcome: HttpOutcome, isWrite: boolean, node: string): AttemptFailure {
@@ -115,9 +127,11 @@ export function refusalOf(
   node: string,
 ): AttemptFailure {
   const { code = `status-${status}`, detail = `${node} answered ${status}`, ...problem } = parsedProblem(body);
+  const subject = problemSubjectOf({ ...problem, detail });
   return {
     code,
-    detail: inWordsOfCallers(code, detail),
+    detail: inWordsOfCallers(detail, subject),
+    subject,
     status,
     level: problem.level,
     required: problem.required,
@@ -131,9 +145,16 @@ export function refusalOf(
 }
 
 /** Nodes name parameters and headers, which callers know as options and methods. */
-function inWordsOfCallers(code: string, detail: string): string {
-  if (code === "bad-request") return detail.replace(/^[rw](?= takes )/, "consistency");
-  return detail.replace(/^If-(None-)?Match(?= is for )/, "this call");
+const CALLERS_NAMES: ReadonlyMap<string, string> = new Map([
+  ["r", "consistency"],
+  ["w", "consistency"],
+  ["If-Match", "this call"],
+  ["If-None-Match", "this call"],
+]);
+
+function inWordsOfCallers(detail: string, { parameter = "" }: ProblemSubject): string {
+  const name = CALLERS_NAMES.get(parameter);
+  return name !== undefined && detail.startsWith(`${parameter} `) ? name + detail.slice(parameter.length) : detail;
 }
 
 /** Whether a write may have been applied. `claimed`: what the answer says. It counts only if a node has sent it. */
@@ -142,12 +163,12 @@ export function mayHaveBeenApplied(status: number, code: string | undefined, cla
   return isCertain ? claimed === true : true;
 }
 
-
 /** The node's problem+json; empty if the body is anything else. */
-function parsedProblem(body: Uint8Array): Partial<ProblemAnswer> {
+export function parsedProblem(body: Uint8Array): Partial<ProblemAnswer> {
   try {
     const parsed: unknown = JSON.parse(asBuffer(body).toString("utf8"));
-    const isProblem = typeof parsed === "object" && parsed !== null && typeof (parsed as ProblemAnswer).code === "string";
+    const isProblem =
+      typeof parsed === "object" && parsed !== null && typeof (parsed as ProblemAnswer).code === "string";
     return isProblem ? (parsed as ProblemAnswer) : {};
   } catch {
     return {};

@@ -3,10 +3,8 @@
  * type. Without one it is UTF-8, as in HTTP.
  */
 
-import type { SiblingsAnswer } from "../api/answers.js";
-import type { StoredAnswer } from "../api/answers.js";
-import type { ValueAnswer } from "../api/answers.js";
 import { isUtf8 } from "node:buffer";
+import type { SiblingsAnswer, StoredAnswer, ValueAnswer } from "../api/answers.js";
 import { asBuffer, utf8 } from "../util/bytes.js";
 import { tryParseJson } from "../util/exact-json.js";
 import { BYTES_TYPE, essenceOf, JSON_TYPE, TEXT_TYPE } from "../util/json-value.js";
@@ -207,12 +205,8 @@ export function resultOf<Value>({ status, headers, body }: HttpAnswer, node: str
   return headers["murmur-fence"] === undefined ? result : { ...result, version: context };
 }
 
-
-
 /** The field `expiresAt` of a result, if the item's value expires, or all its siblings do. */
-export function expiryOf(
-  item: Pick<StoredAnswer, "expiresAt" | "siblings">,
-): Pick<GetResult, "expiresAt"> | undefined {
+export function expiryOf(item: Pick<StoredAnswer, "expiresAt" | "siblings">): Pick<GetResult, "expiresAt"> | undefined {
   if (item.expiresAt === undefined && item.siblings === undefined) return undefined;
   const endsMs = (item.siblings ?? [item]).map(({ expiresAt }) => (expiresAt ? Date.parse(expiresAt) : Infinity));
   const lastMs = Math.max(...endsMs);

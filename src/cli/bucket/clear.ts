@@ -5,10 +5,8 @@
  * whether a key is gone, so the command cannot succeed while a key that it has seen is still there.
  */
 
-import type { BatchAnswer } from "../../api/answers.js";
-import type { DeletedAnswer } from "../../api/answers.js";
-import type { KeyPageAnswer } from "../../api/answers.js";
 import { createInterface } from "node:readline";
+import type { BatchAnswer, DeletedAnswer, KeyPageAnswer } from "../../api/answers.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { fixedCountOf, type Replication } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";

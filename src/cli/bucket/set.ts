@@ -9,6 +9,7 @@ import { dropQueryFor } from "../cluster-log/generations.js";
 import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions, ClusterRequest } from "../connection/cluster.js";
+import { subjectOfFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
 import { originText } from "./list.js";
@@ -68,7 +69,7 @@ async function changeSettings(
     return await ask("PUT", path, { ...query, checkFeed: isFeedOn ? "on" : "off" });
   } catch (error) {
     // Nodes before release 0.5.0 do not know the parameter.
-    if (!(error instanceof CommandFailure && error.message.includes("takes no parameter but"))) throw error;
+    if (subjectOfFailure(error).missing !== "parameter") throw error;
     return await ask("PUT", path, query);
   }
 }

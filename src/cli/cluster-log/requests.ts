@@ -1,6 +1,8 @@
 /**
  * Requests that read or change the cluster log.
  */
+import { problemSubjectOf } from "../../client/earlier-releases.js";
+import { parsedProblem } from "../../client/retry.js";
 import {
   type ClusterOptions,
   type ClusterRequest,
@@ -29,8 +31,9 @@ export async function openClusterLog(options: ClusterOptions, timeoutMs = ANSWER
   const ask = async <Report>(method: ClusterRequest["method"], path: string, query: ClusterRequest["query"] = {}) => {
     const answer = await cluster.ask({ method, path, query });
     if (answer.status === 200) return jsonOf(answer) as Report;
-    if (![404, 405].includes(answer.status) || /no-such-index|there is no bucket/.test(answer.body.toString()))
-      throw problemFailure(answer);
+    const problem = parsedProblem(answer.body);
+    const hasRoute = problem.code === "no-such-index" || problemSubjectOf(problem).missing === "bucket";
+    if (hasRoute || ![404, 405].includes(answer.status)) throw problemFailure(answer);
     throw new EarlierRelease(
       EXIT.failure,
       `${answer.url} runs a version without this command: upgrade all nodes first`,

@@ -3,13 +3,15 @@
  * requests to its nodes. The only module of the command that knows axios.
  */
 
-import type { ItemAnswer } from "../../api/answers.js";
 import { existsSync, statSync } from "node:fs";
 import type { Agent } from "node:http";
 import { createRequire } from "node:module";
 import { relative } from "node:path";
 import type { AxiosResponse, AxiosStatic } from "axios";
+import type { ItemAnswer } from "../../api/answers.js";
+import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
+import { problemSubjectOf } from "../../client/earlier-releases.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import {
   type ConfigMistake,
@@ -309,10 +311,10 @@ function urlIn(tried: string): string {
 }
 
 /** A problem, or an item of a batch that has failed. */
-type Problem = Omit<ItemAnswer, "status">;
+type Problem = Omit<ItemAnswer, "status"> & ProblemSubject;
 
 /** The codes of problems that lie in the cluster, not in the request. The same command may succeed later. */
-const LEVEL_NOT_MET = new Set([
+const LEVEL_NOT_MET: ReadonlySet<string> = new Set<ProblemCode>([
   "unavailable",
   "timeout",
   "failed",
@@ -323,7 +325,7 @@ const LEVEL_NOT_MET = new Set([
   "index-building",
 ]);
 /** The codes with which one node refuses all requests. The node has then changed nothing. */
-const REFUSES_ALL = new Set(["draining", "clock-skew"]);
+const REFUSES_ALL: ReadonlySet<string> = new Set<ProblemCode>(["draining", "clock-skew"]);
 
 /** The failure that ends the command, from an answer that reports a problem. */
 export function problemFailure(answer: ClusterResponse): CommandFailure {
@@ -334,7 +336,7 @@ export function failureOf(problem: Problem, status?: number): CommandFailure {
   const { code = `status ${status}`, detail = "", mayHaveApplied } = problem;
   const outcome = mayHaveApplied ? "; it may have been applied" : "";
   const isOfCommand = code === "bad-request" || code === "type-mismatch";
-  const sentence = isOfCommand ? detail.replace(PARAMETER, optionOf) : withTokenRemedy(code, detail);
+  const sentence = isOfCommand ? inWordsOfCommand(detail, problemSubjectOf(problem)) : withTokenRemedy(code, detail);
   return new CommandFailure(exitCodeOf(code), `${code}: ${sentence}${outcome}`, problem);
 }
 
@@ -344,20 +346,25 @@ function withTokenRemedy(code: string, detail: string): string {
   return "this cluster needs a token: name its file with --token-file, or set MURMUR_TOKEN";
 }
 
-/** The parameter or header at the beginning of a refusal, such as `w` in "w takes …". */
-const PARAMETER =
-  /^(?:reads\[\d+\]\.)?(r|w|timeout|ttl|hedge|merge|stamp|fence|sort|from|to|after|limit|If-None-Match|If-Match)(?=:| (?:takes|is|has|addresses) )/;
-
+const SAME_NAMES = ["timeout", "ttl", "hedge", "merge", "stamp", "fence", "sort", "from", "to", "after", "limit"];
+/** The options of the command line, by the parameters and headers that they become. */
 const OPTIONS: ReadonlyMap<string, string> = new Map([
   ["r", "--consistency"],
   ["w", "--consistency"],
   ["If-None-Match", "--if-absent"],
   ["If-Match", "--if-version"],
+  ...SAME_NAMES.map((name) => [name, `--${name}`] as const),
 ]);
 
-/** The option of the command line for this parameter. */
-function optionOf(_place: string, name: string): string {
-  return OPTIONS.get(name) ?? `--${name}`;
+/** Names the option where a refusal begins with its parameter. The reads of a batch all have the command's options. */
+function inWordsOfCommand(detail: string, { parameter = "" }: ProblemSubject): string {
+  const option = OPTIONS.get(parameter.replace(/^reads\[\d+\]\./, ""));
+  return option !== undefined && detail.startsWith(parameter) ? option + detail.slice(parameter.length) : detail;
+}
+
+/** What the problem is about with which a node has refused a request, if that is what was thrown. */
+export function subjectOfFailure(thrown: unknown): ProblemSubject {
+  return thrown instanceof CommandFailure ? problemSubjectOf(thrown.data ?? {}) : {};
 }
 
 /** The exit code for the code of a problem. */

@@ -2,8 +2,8 @@
  * Follows the events of a node, on a connection that is opened again when it breaks.
  */
 
-import type { ProblemAnswer } from "../../api/answers.js";
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
+import type { ProblemAnswer } from "../../api/answers.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { EventParser } from "../../util/event-parser.js";
 import { tryParseJson } from "../../util/exact-json.js";

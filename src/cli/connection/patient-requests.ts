@@ -3,8 +3,8 @@
  * some seconds, and one that has more items than a node takes is sent again with fewer.
  */
 
-import type { KeyPageAnswer } from "../../api/answers.js";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { KeyPageAnswer } from "../../api/answers.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { type Cluster, type ClusterRequest, jsonOf, problemFailure } from "./cluster.js";
@@ -12,7 +12,6 @@ import { SizedRequests } from "./paging.js";
 
 const ATTEMPTS_MAX = 8;
 const BACKOFF = { backoffMs: 100, backoffMsMax: Number.POSITIVE_INFINITY };
-
 
 export class PatientRequests {
   private readonly sized: SizedRequests;

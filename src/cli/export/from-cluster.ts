@@ -6,11 +6,7 @@
  * deleted before that is missing.
  */
 
-import type { CellPageAnswer } from "../../api/answers.js";
-import type { ValueAnswer } from "../../api/answers.js";
-import type { ItemAnswer } from "../../api/answers.js";
-import type { BatchAnswer } from "../../api/answers.js";
-import type { KeyPageAnswer } from "../../api/answers.js";
+import type { BatchAnswer, CellPageAnswer, ItemAnswer, KeyPageAnswer, ValueAnswer } from "../../api/answers.js";
 import type { BucketsReport } from "../../api/reports/bucket-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { CATALOG_KEY, type Definition } from "../../server/dynamodb/tables/definition.js";
@@ -131,8 +127,6 @@ interface Address {
   readonly key64?: string;
   readonly sort?: string;
 }
-
-
 
 /** Reads a bucket page by page. */
 class BucketReader {

@@ -18,7 +18,6 @@ interface FindOptions extends KeyOptions, Omit<TypedQuery, "equal"> {
   readonly after?: string;
 }
 
-
 export async function find(
   bucket: string,
   index: string,

@@ -4,10 +4,9 @@
  * stderr, and the exit code is that of the worst result.
  */
 
-import type { BatchAnswer } from "../../api/answers.js";
-import type { ItemAnswer } from "../../api/answers.js";
-import { ENVELOPE_TYPE } from "../../api/headers.js";
 import { isUtf8 } from "node:buffer";
+import type { BatchAnswer, ItemAnswer } from "../../api/answers.js";
+import { ENVELOPE_TYPE } from "../../api/headers.js";
 import { keyPath } from "../../util/network.js";
 import { parseDurationMs } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
@@ -26,7 +25,6 @@ import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../output/one
 import { print, printJson, say, shown } from "../output/terminal.js";
 import { isTextType, openForKeys, type ReadOptions } from "./get-put.js";
 import { keyBatchesOf, keysOf } from "./given-keys.js";
-
 
 /** The status of a value that did not fit into the answer of the batch. */
 const TOO_LARGE = 413;

@@ -4,12 +4,11 @@
  * one JSON object.
  */
 
-import type { EnvelopeAnswer } from "../../api/answers.js";
-import { ENVELOPE_TYPE } from "../../api/headers.js";
-import type { ProblemAnswer } from "../../api/answers.js";
 import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
-import { lackOfRelease } from "../../client/new-in-writes.js";
+import type { EnvelopeAnswer, ProblemAnswer } from "../../api/answers.js";
+import { ENVELOPE_TYPE } from "../../api/headers.js";
+import { lackOfRelease } from "../../client/earlier-releases.js";
 import { bareVersion } from "../../util/etag.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
@@ -66,8 +65,6 @@ interface PutOptions extends WriteOptions {
   readonly stamp?: string;
   readonly ifAbsent?: boolean;
 }
-
-
 
 export async function get(bucket: string, key: string, options: ReadOptions): Promise<ExitCode> {
   const { cluster, name } = await openForKey(bucket, key, options);

@@ -3,10 +3,9 @@
  * row bucket.
  */
 
-import type { CellPageAnswer } from "../../api/answers.js";
-import type { CellAnswer } from "../../api/answers.js";
 import { isUtf8 } from "node:buffer";
 import { isBucketName } from "../../api/address.js";
+import type { CellAnswer, CellPageAnswer } from "../../api/answers.js";
 import { partitionPath } from "../../util/network.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { bucketNamed, sayIfUnknown } from "../connection/bucket-names.js";
@@ -71,7 +70,6 @@ interface RangeOptions extends KeyOptions {
   readonly prefix?: string;
   readonly limit?: string;
 }
-
 
 /** Added to a sort key, it makes the next possible sort key. */
 const ZERO = "\0";

@@ -10,8 +10,7 @@
  * lasted longest, as a merged value does.
  */
 
-import type { EnvelopeAnswer } from "../../api/answers.js";
-import type { ValueAnswer } from "../../api/answers.js";
+import type { EnvelopeAnswer, ValueAnswer } from "../../api/answers.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { keyPath } from "../../util/network.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";
@@ -21,7 +20,16 @@ import { msUntil } from "../expiry.js";
 import { invocation } from "../invocation.js";
 import { wordFor } from "../output/one-line.js";
 import { commandLine, printJson, say } from "../output/terminal.js";
-import { changeHeaders, contentTypeOf, headerValue, openForKey, readEnvelope, reportWrite, sayHowToResolve, type WriteOptions } from "./get-put.js";
+import {
+  changeHeaders,
+  contentTypeOf,
+  headerValue,
+  openForKey,
+  readEnvelope,
+  reportWrite,
+  sayHowToResolve,
+  type WriteOptions,
+} from "./get-put.js";
 import { printSiblings } from "./siblings.js";
 
 interface ResolveOptions extends WriteOptions {

@@ -5,12 +5,12 @@
  * A terminal shows a long value up to the end of the line, with `…`; a pipe gets all of it.
  * `--json` has the exact bytes.
  */
-import type { ValueAnswer } from "../../api/answers.js";
+
 import { isUtf8 } from "node:buffer";
+import type { ValueAnswer } from "../../api/answers.js";
 import { bytesLine, valueLine } from "../output/one-line.js";
 import { paint, print, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
-
 
 export function printSiblings(siblings: readonly ValueAnswer[]): void {
   const rows = siblings.map(({ contentType, value }, index) => {

@@ -2,12 +2,13 @@
  * `murmur layout`: stages changes of members and replication, shows their plan, commits it, and follows the change.
  * What is staged lies in the cluster log, so all operators see the same.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport, PlanReport } from "../../api/reports/layout-reports.js";
 import { parseDurationMs } from "../../util/text.js";
 import { bytesText } from "../../util/words.js";
 import { type AskClusterLog, openClusterLog } from "../cluster-log/requests.js";
-import { type ClusterOptions, configPath, loadConfig, Unanswered } from "../connection/cluster.js";
+import { type ClusterOptions, configPath, loadConfig, subjectOfFailure, Unanswered } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import {
   commandLine,
@@ -118,7 +119,7 @@ async function checkNewNodes(ask: AskClusterLog, edits: readonly Edit[]): Promis
   const node = edits.flatMap(({ verb, query }) => (verb === "add" ? query.node : [])).join();
   if (node === "") return;
   await ask("POST", "/v1/layout/add", { node }).catch((error: unknown) => {
-    if (!(error instanceof CommandFailure && error.message.includes("or staged, already"))) throw error;
+    if (subjectOfFailure(error).existing !== "member") throw error;
   });
 }
 

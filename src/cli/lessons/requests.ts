@@ -3,9 +3,9 @@
  * node and try again, and so hide the faults that they want to show.
  */
 
-import type { ProblemAnswer } from "../../api/answers.js";
 import { type Agent, request } from "node:http";
 import { text } from "node:stream/consumers";
+import type { ProblemAnswer } from "../../api/answers.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { needOf } from "../../util/trace.js";
 import type { Level, TracePicture } from "./shown.js";

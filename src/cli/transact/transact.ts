@@ -1,9 +1,9 @@
 /**
  * `murmur transact`: runs the transaction in a file, which has the items of the client's `transact` as JSON.
  */
-import type { TransactionAnswer } from "../../api/answers.js";
-import type { ProblemAnswer } from "../../api/answers.js";
+
 import { isUtf8 } from "node:buffer";
+import type { ProblemAnswer, TransactionAnswer } from "../../api/answers.js";
 import { MurmurError, type TransactItems, type TransactionKey } from "../../client/client.js";
 import { LIMITS } from "../../core/config/limits.js";
 import { JSON_TYPE } from "../../util/json-value.js";

@@ -1,8 +1,10 @@
 /**
  * Creates, lists, changes and drops buckets. The nodes check the values of settings, by the rules of the cluster file.
  */
+
 import { checkBucket, ttlOf } from "../arguments.js";
-import { badRequest, MurmurError } from "../errors.js";
+import { badRequest } from "../errors.js";
+import { missingIn } from "../problem-subjects.js";
 import type { ClientParts } from "../shared.js";
 import { dropQuery } from "./generations.js";
 import { addIndex, checkIndex, untilBuilt } from "./indexes.js";
@@ -107,7 +109,7 @@ export async function dropBucket(parts: ClientParts, name: string, options: Admi
     return { changed: dropped };
   } catch (error) {
     // Earlier releases answer with the same code, but there it means that they have no such route.
-    if (error instanceof MurmurError && error.detail.startsWith("there is no bucket")) return { changed: false };
+    if (missingIn(error) === "bucket") return { changed: false };
     throw error;
   }
 }

@@ -2,14 +2,18 @@
  * The requests of one call that manages buckets or indexes. A change is never repeated after an unknown outcome: at a node
  * of an earlier release, a second drop would take the keys that were written since the first.
  */
+
 import { nearestName } from "../../util/text.js";
 import { countdown, learnNow, parsedAnswer } from "../cluster-call.js";
 import type { HttpAnswer, HttpRequest } from "../connection/messages.js";
-import { badRequest, MurmurError, promised } from "../errors.js";
+import { problemSubjectOf } from "../earlier-releases.js";
+import { badRequest, promised } from "../errors.js";
 import { shown } from "../json.js";
 import { queryOf } from "../listing.js";
 import { begin, type Call } from "../operation.js";
+import { missingIn } from "../problem-subjects.js";
 import type { AttemptFailure } from "../retry.js";
+import { parsedProblem } from "../retry.js";
 import type { ClientParts } from "../shared.js";
 import { pause } from "../waiting.js";
 import type { AdminOptions } from "./types.js";
@@ -17,7 +21,6 @@ import type { AdminOptions } from "./types.js";
 export type Query = Parameters<typeof queryOf>[0];
 
 const TIMEOUT_MS = 60_000;
-const UNKNOWN_PARAMETER = /takes no parameter but/;
 
 /** Throws unless `given` is an object with only these names. */
 export function checkNames(place: string, given: unknown, names: readonly string[]): void {
@@ -107,7 +110,7 @@ export class AdminCall {
     try {
       return await this.ask(method, path, expected, { ...query, ...checks }, true);
     } catch (error) {
-      if (!(error instanceof MurmurError && UNKNOWN_PARAMETER.test(error.detail))) throw error;
+      if (missingIn(error) !== "parameter") throw error;
       return await this.ask(method, path, expected, query);
     }
   }
@@ -129,9 +132,9 @@ export class AdminCall {
     node: string,
     { isWrite, hasFallback }: { readonly isWrite: boolean; readonly hasFallback: boolean },
   ): AttemptFailure | undefined {
-    const { detail: said } = (parsedAnswer(body) ?? {}) as { detail?: unknown };
-    const lacksParameter = UNKNOWN_PARAMETER.test(String(said));
-    const lacksRoute = status === 405 || String(said).startsWith("no such path");
+    const { missing } = problemSubjectOf(parsedProblem(body));
+    const lacksParameter = missing === "parameter";
+    const lacksRoute = status === 405 || missing === "path";
     // The caller has a fallback for a missing parameter of a change, or for a missing route that only reads.
     if (hasFallback && (lacksParameter || !isWrite)) return undefined;
     if (!lacksRoute && !lacksParameter) return undefined;

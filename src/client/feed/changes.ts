@@ -1,17 +1,16 @@
 /**
  * `bucket.changes()`: reads the pages of a feed, drops duplicates, and gives each change a cursor that is safe to keep.
  */
-import { contentsOf } from "../values.js";
-import type { ChangeAnswer } from "../../api/answers.js";
-import type { ChangePageAnswer } from "../../api/answers.js";
+
 import { createHash } from "node:crypto";
+import type { ChangeAnswer, ChangePageAnswer } from "../../api/answers.js";
 import { PAGE_CHANGES_MAX, PageGrowth } from "../../util/page-growth.js";
 import { checkKey, checkText } from "../arguments.js";
 import { closable } from "../closable.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { type Circumstances, checkOptions } from "../option-checks.js";
 import type { ClientParts } from "../shared.js";
-import { expiryOf, plainOf } from "../values.js";
+import { contentsOf, expiryOf, plainOf } from "../values.js";
 import { askForPage, throughOutages } from "./pages.js";
 import type { Change, ChangesOptions, WatchedChange } from "./types.js";
 

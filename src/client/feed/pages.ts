@@ -12,9 +12,6 @@ import type { ClientParts } from "../shared.js";
 import { outageMs, pause } from "../waiting.js";
 import type { ChangesOptions } from "./types.js";
 
-
-
-
 /** How long a node holds back an empty page. A node that hangs delays the reader by this time, so it is short. */
 const WAIT_MS = 5000;
 

@@ -1,8 +1,7 @@
 /**
  * The requests by which a watch reads its key: at QUORUM, through outages, and in turns with the client's other watches.
  */
-import type { BatchAnswer } from "../../api/answers.js";
-import type { ChangeAnswer } from "../../api/answers.js";
+import type { BatchAnswer, ChangeAnswer } from "../../api/answers.js";
 import { listenForAbort } from "../arguments.js";
 import { askAny, learnNow } from "../cluster-call.js";
 import { type ErrorFacts, errorOf } from "../errors.js";
@@ -14,7 +13,6 @@ import type { WatchOptions } from "./types.js";
 
 /** The state of a key or cell. `type` is that of its value, if that is a counter, set or map. */
 export type State = ChangeAnswer & { readonly type?: string | undefined };
-
 
 const BATCH_CELLS_MAX = 200;
 /** Thousands of watches may begin, or see an expiry, at the same moment. Only so many of them ask at once. */

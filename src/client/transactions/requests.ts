@@ -2,9 +2,7 @@
  * The two uses of `POST /v1/transaction`: reading keys at one moment, and committing writes under conditions.
  */
 
-import type { ItemAnswer } from "../../api/answers.js";
-import type { TransactionAnswer } from "../../api/answers.js";
-import type { TransactionRefusalAnswer } from "../../api/answers.js";
+import type { ItemAnswer, TransactionAnswer, TransactionRefusalAnswer } from "../../api/answers.js";
 import { utf8 } from "../../util/bytes.js";
 import { withFields } from "../../util/with-fields.js";
 import { idempotencyKeyOf } from "../arguments.js";

@@ -59,6 +59,8 @@ export interface Layout {
 /** Why no layout is possible with this input, in one sentence. */
 export interface LayoutRefusal {
   readonly refusal: string;
+  /** Set if a node cannot be added because it is there already. */
+  readonly isMember?: true;
 }
 
 /** The most partitions. This bounds the memory of a node, since each partition of each placement has a hash tree. */

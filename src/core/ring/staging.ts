@@ -37,7 +37,8 @@ export function applyLayoutEdits(spec: LayoutSpec, edits: readonly LayoutEdit[])
     }
     const id = edit.kind === "add" ? edit.member.id : edit.id;
     const member = members.find((each) => each.id === id);
-    if (edit.kind === "add" && member !== undefined) return { refusal: `${id} is a member, or staged, already` };
+    if (edit.kind === "add" && member !== undefined)
+      return { refusal: `${id} is a member, or staged, already`, isMember: true };
     if (edit.kind !== "add" && member === undefined) return { refusal: noMember(id, members) };
     members = members.filter((each) => each !== member);
     if (edit.kind === "add") members = [...members, edit.member];

@@ -5,7 +5,7 @@
  * and makes an ordinary put with that expiry. If it has read a later version, the condition of that put fails.
  */
 
-import { badRequest, type Problem } from "../../api/problem.js";
+import { badParameter, type Problem } from "../../api/problem.js";
 import { lastExpiryMs } from "../../api/value-json.js";
 import type { TransactionKey } from "../../core/agreement/transactions/transaction-api.js";
 import type { Failed, WriteRequest } from "../../core/coordinator/coordinator.js";
@@ -15,8 +15,9 @@ import type { Edge } from "../edge/edge.js";
 /** Refuses `ttl=keep` unless the condition says which value is replaced, or that there is none. */
 export function keepRefusal(condition: Condition | undefined, place = ""): Problem | undefined {
   if (condition?.kind === "versions" || condition?.kind === "absent") return undefined;
-  return badRequest(
-    `${place}ttl: keep needs the version whose expiry it keeps: read the key and give its version, or call update or transaction of the client`,
+  return badParameter(
+    `${place}ttl`,
+    ": keep needs the version whose expiry it keeps: read the key and give its version, or call update or transaction of the client",
   );
 }
 

@@ -11,11 +11,11 @@
  *     Content-Type     kept with the value, and never trusted
  */
 
-import { ENVELOPE_TYPE } from "../../api/headers.js";
 import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { base64urlDecoded } from "../../api/address.js";
-import { badRequest, Problem } from "../../api/problem.js";
+import { ENVELOPE_TYPE } from "../../api/headers.js";
+import { badParameter, badRequest, Problem } from "../../api/problem.js";
 import { contextText, isPrintable, UNKNOWN_TYPE } from "../../api/value-json.js";
 import type { ReplicaCall, WriteRequest } from "../../core/coordinator/coordinator.js";
 import type { Attempt } from "../../core/coordinator/repeated-write.js";
@@ -50,11 +50,12 @@ export function stampRefusal(
 ): Problem | undefined {
   if (stampUs === undefined) return undefined;
   if (stampUs > edge.node.describe().latestSaneMs * US_PER_MS) {
-    return badRequest(`${name} is from too far in the future: it takes microseconds since 1970`);
+    return badParameter(name, ` is from too far in the future: it takes microseconds since 1970`);
   }
   if (stampUs > highestTimeUs(context)) return undefined;
-  return badRequest(
-    `${name} is not above the context that came with it: the value that the client has read would win over this write`,
+  return badParameter(
+    name,
+    ` is not above the context that came with it: the value that the client has read would win over this write`,
   );
 }
 
@@ -233,7 +234,6 @@ export function idWithStampRefusal(
   if (idKey === undefined || stampUs === undefined) return undefined;
   return badRequest(`${place}a write with a timestamp takes no Idempotency-Key: it can be repeated as it is`);
 }
-
 
 /** The content type to store for the header of a request, or what is wrong with it. */
 export function contentTypeToStore(header: string | undefined, bytesMax: number): string | Problem {

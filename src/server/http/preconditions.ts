@@ -49,7 +49,9 @@ const OF_WRITES = {
 /** Refuses a write that is to be made only under a condition, where there is no agreement on writes. */
 export function conditionalWriteRefusal(headers: IncomingHttpHeaders): Problem | undefined {
   const given = Object.entries(OF_WRITES).find(([name]) => headers[name] !== undefined);
-  return given === undefined ? undefined : new Problem("type-mismatch", `${given[1]} ${ONLY_AGREED}`);
+  if (given === undefined) return undefined;
+  const [, parameter] = given;
+  return new Problem("type-mismatch", `${parameter} ${ONLY_AGREED}`).about({ parameter });
 }
 
 /**

@@ -7,7 +7,6 @@ import { tracePictureOf } from "../requests.js";
 
 type Cart = readonly string[];
 
-
 const FIRST: Cart = ["milk"];
 const OF_ADA: Cart = ["milk", "tea"];
 const OF_BEN: Cart = ["milk", "eggs"];

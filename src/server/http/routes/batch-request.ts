@@ -467,7 +467,8 @@ export class BatchParser {
   ): void {
     if (typeof value !== "string" && typeof value !== "number") throw refusal(`${place}${name}`, "takes a text");
     const problem = PARAMETERS[operation].get(name)?.take(query, String(value), bucket, this.edge.limits);
-    if (problem !== undefined) throw refuseWith(new Problem(problem.code, `${place}${problem.detail}`));
+    if (problem !== undefined)
+      throw refuseWith(new Problem(problem.code, `${place}${problem.detail}`).about({ parameter: place + name }));
   }
 
   private timeoutMs(): number {

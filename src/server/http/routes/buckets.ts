@@ -120,7 +120,7 @@ async function changeBucket(call: RouteCall<Change>): Promise<ChangedBucket | Pr
     if (!mayExist(before, name)) {
       return conflict(
         `there is no bucket ${name}: \`murmur bucket create ${name}\` makes it, and takes the same settings`,
-      );
+      ).about({ missing: "bucket" });
     }
     const overrides = overridesAfter(before, name, query);
     if (overrides instanceof Problem) return overrides;

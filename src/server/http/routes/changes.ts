@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ChangeAnswer, ChangePageAnswer } from "../../../api/answers.js";
 import { CHANGE_PAGE } from "../../../api/answers.js";
 import type { KeyQuery } from "../../../api/parameters.js";
-import { badRequest, overloaded, Problem } from "../../../api/problem.js";
+import { badParameter, overloaded, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import { wrappedType } from "../../../api/value-json.js";
 import type { Failed } from "../../../core/coordinator/coordinator.js";
@@ -53,8 +53,9 @@ export const GET_CHANGES: DataRoute<string> = {
 function queryOf(edge: Edge, bucket: string, queryText: string): KeyQuery | Problem {
   const query = parseQuery("changes", queryText, edge.bucket(bucket), edge.limits);
   if (query instanceof Problem) return query;
-  if (query.key !== undefined && query.prefix !== undefined) return badRequest("prefix: give it or key, not both");
-  if (query.after === "") return badRequest("after is empty: give start, now, or the next of a page");
+  if (query.key !== undefined && query.prefix !== undefined)
+    return badParameter("prefix", ": give it or key, not both");
+  if (query.after === "") return badParameter("after", " is empty: give start, now, or the next of a page");
   return edge.unknownBucket(bucket) ?? query;
 }
 
@@ -146,5 +147,5 @@ function problemIn(bucket: string, outcome: ChangesRefusal | Failed): Problem {
   if (kind === "no-feed") return noFeed(bucket);
   if (kind === "too-many-readers") return overloaded(detail);
   if (kind === "cursor-expired") return new Problem(kind, `${detail}; after=start does both`);
-  return badRequest(`after takes start, now or a cursor, but ${detail}`);
+  return badParameter("after", ` takes start, now or a cursor, but ${detail}`);
 }

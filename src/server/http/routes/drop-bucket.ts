@@ -47,7 +47,9 @@ async function dropBucket(call: RouteCall<DropQuery>, bucket: string): Promise<D
       return meant ? node.dropCommand(bucket) : undefined;
     }
     if (before.state.topology.drops?.generations.has(bucket)) return undefined;
-    return new Problem("not-found", `there is no bucket ${bucket}: \`murmur bucket list\` shows the buckets`);
+    return new Problem("not-found", `there is no bucket ${bucket}: \`murmur bucket list\` shows the buckets`).about({
+      missing: "bucket",
+    });
   });
   if (view instanceof Problem) return view;
   await spread(call, bucket);

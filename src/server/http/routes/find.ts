@@ -6,7 +6,7 @@ import type { IndexAddress } from "../../../api/address.js";
 import { addressJson, BUCKET_NAME_EXPECTED, base64urlDecoded, isBucketName } from "../../../api/address.js";
 import type { FoundAnswer, FoundPageAnswer } from "../../../api/answers.js";
 import { FOUND_PAGE } from "../../../api/answers.js";
-import { badRequest, Problem, quoted } from "../../../api/problem.js";
+import { badParameter, badRequest, Problem, quoted } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import { storedJson } from "../../../api/value-json.js";
 import { declaredFields, type Index } from "../../../core/config/bucket-features.js";
@@ -108,7 +108,7 @@ function placeIn(scope: string, token: string): Uint8Array | Problem {
   const bytes = base64urlDecoded(token) ?? new Uint8Array();
   const place = bytes.subarray(CHECKSUM_BYTES);
   if (equalBytes(bytes.subarray(0, CHECKSUM_BYTES), checksumOf(scope, place))) return place;
-  return badRequest("after takes the next of a page of this index, unchanged, with the same equal and reverse");
+  return badParameter("after", " takes the next of a page of this index, unchanged, with the same equal and reverse");
 }
 
 function checksumOf(scope: string, place: Uint8Array): Uint8Array {

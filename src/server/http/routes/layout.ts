@@ -216,7 +216,7 @@ function staging(view: ClusterView, edits: readonly (LayoutEdit | Problem)[]): C
   // Edits on top of a change that is cancelled later would bring it back.
   if (topology.new !== undefined) return conflict(UNDER_WAY);
   const wanted = applyLayoutEdits(staged ?? topology.old, edits as LayoutEdit[]);
-  if ("refusal" in wanted) return conflict(wanted.refusal);
+  if ("refusal" in wanted) return conflict(wanted.refusal).about({ existing: wanted.isMember && "member" });
   return differencesOf(topology.old, wanted).length > 0 ? { kind: "stage", wanted } : staged && UNSTAGE;
 }
 

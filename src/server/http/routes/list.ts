@@ -6,7 +6,7 @@ import { isUtf8 } from "node:buffer";
 import { base64urlDecoded } from "../../../api/address.js";
 import type { KeyPageAnswer } from "../../../api/answers.js";
 import { KEY_PAGE } from "../../../api/answers.js";
-import { badRequest, Problem } from "../../../api/problem.js";
+import { badParameter, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
 import { orderedToken } from "../../../core/replica/rows.js";
@@ -42,7 +42,7 @@ function begin({ edge, response, address: bucket, queryText }: HttpCall<string>)
   if (query instanceof Problem) return query;
   const after = query.after === undefined ? undefined : readPageToken(bucket, query.after);
   if (query.after !== undefined && after === undefined) {
-    return badRequest("after takes the next of a page of this bucket, unchanged");
+    return badParameter("after", " takes the next of a page of this bucket, unchanged");
   }
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;

@@ -4,7 +4,6 @@
  * This is the hot path of the HTTP server: no promise, no URL object, one array of headers.
  */
 
-import { ENVELOPE_TYPE } from "../../../api/headers.js";
 import { hash } from "node:crypto";
 import { performance } from "node:perf_hooks";
 import type { Address } from "../../../api/address.js";
@@ -12,7 +11,7 @@ import { addressJson } from "../../../api/address.js";
 import type { EnvelopeAnswer } from "../../../api/answers.js";
 import { ENVELOPE, PROBLEM, SIBLINGS } from "../../../api/answers.js";
 import { viewOfPart } from "../../../api/collection-parts.js";
-import { headerParameter } from "../../../api/headers.js";
+import { ENVELOPE_TYPE, headerParameter } from "../../../api/headers.js";
 import type { KeyQuery } from "../../../api/parameters.js";
 import { PROBLEM_TYPE, Problem } from "../../../api/problem.js";
 import { contentTypeToSend, expiryText, valueJson } from "../../../api/value-json.js";

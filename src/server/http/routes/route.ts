@@ -15,7 +15,7 @@ import type { ZodType } from "zod";
 import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../../../api/address.js";
 import type { Json } from "../../../api/json-schemas.js";
 import { COUNT_SCHEMA } from "../../../api/json-schemas.js";
-import { badRequest, Problem, type ProblemCode, quoted } from "../../../api/problem.js";
+import { badParameter, badRequest, Problem, type ProblemCode, quoted } from "../../../api/problem.js";
 import type { TypeOf } from "../../../api/reports/fields.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import type { Limits } from "../../../core/config/limits.js";
@@ -68,7 +68,7 @@ export interface RouteCall<Query = unknown> extends Services {
 export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   /** A route for GET answers HEAD too. */
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** The path as in OpenAPI, such as `/v1/tokens/{id}`. openapi/openapi.ts describes the names in braces. */
+  /** The path as in OpenAPI, such as `/v1/tokens/{id}`. openapi.ts describes the names in braces. */
   readonly path: string;
   /** The role that a token needs. If the path or the query names a bucket, this role in that bucket is enough. */
   readonly role: RequiredRole;
@@ -134,16 +134,20 @@ export function queryOf(route: Route, target: string, limits: Limits): Record<st
   const parameters = parametersOf(route);
   const names = parameters.map(([name]) => name);
   const given = new URLSearchParams(splitTarget(target).queryText);
-  if ((names.length > 0 || route.destroys) && [...given.keys()].some((name) => !names.includes(name))) {
+  const unknown = [...given.keys()].find((name) => !names.includes(name));
+  if ((names.length > 0 || route.destroys) && unknown !== undefined) {
     const known = names.join(", ").replace(/, (?=\w+$)/, " and ");
-    return badRequest(`${subjectOf(route)} takes no parameter${known && ` but ${known}`}`);
+    return badRequest(`${subjectOf(route)} takes no parameter${known && ` but ${known}`}`).about({
+      missing: "parameter",
+      parameter: unknown,
+    });
   }
   const query: Record<string, unknown> = {};
   for (const [name, parameter] of parameters) {
     const texts = given.getAll(name);
-    if (texts.length > 1 && parameter.schema.type !== "array") return badRequest(`${name} is given twice`);
+    if (texts.length > 1 && parameter.schema.type !== "array") return badParameter(name, " is given twice");
     const value = parameter.parse(texts, limits);
-    if (value instanceof Problem) return value;
+    if (value instanceof Problem) return value.about({ parameter: name });
     query[name] = value;
   }
   return query;
