@@ -158,7 +158,7 @@ export class ClientBucket implements Bucket {
   }
 
   put(key: string, value: unknown, options: PutOptions = NO_OPTIONS): Promise<WriteResult> {
-    return refusalOf("put", options) ?? this.putValue(key, value, options);
+    return optionsRejection("put", options) ?? this.putValue(key, value, options);
   }
 
   async create(key: string, value: unknown, options: CreateOptions = NO_OPTIONS): Promise<boolean> {
@@ -289,7 +289,7 @@ export class ClientBucket implements Bucket {
   }
 
   add(key: string, by: number, options: ChangeOptions = NO_OPTIONS): Promise<ChangeResult<number>> {
-    const refusal = refusalOf("add", options);
+    const refusal = optionsRejection("add", options);
     if (refusal !== undefined) return refusal;
     if (this.sums?.takes(options)) return this.sums.add(key, by, options);
     return this.change(key, () => ({ add: checkedAmount(by) }), options);
@@ -299,7 +299,7 @@ export class ClientBucket implements Bucket {
     increments: Iterable<readonly [key: string, by: number]>,
     options: AddManyOptions = NO_OPTIONS,
   ): Promise<AddResult[]> {
-    return refusalOf("addMany", options) ?? addMany(this.shared, this.name, increments, options);
+    return optionsRejection("addMany", options) ?? addMany(this.shared, this.name, increments, options);
   }
 
   addTo(key: string, elements: string | readonly string[], options?: EditOptions): Promise<ChangeResult<string[]>> {
@@ -535,7 +535,7 @@ function coveringWrite(bucket: string, key: string, options: PutOptions): Covers
 }
 
 /** A rejected promise if an option is refused: these calls are not async functions, and must not throw. */
-function refusalOf(call: "put" | "add" | "addMany", options: object): Promise<never> | undefined {
+function optionsRejection(call: "put" | "add" | "addMany", options: object): Promise<never> | undefined {
   try {
     checkOptions(call, options);
     return undefined;

@@ -116,10 +116,10 @@ export function failureOf(outcome: HttpOutcome, isWrite: boolean, node: string):
     const detail = `no answer from ${node}: ${reason}`;
     return { code: "connection", detail, mayHaveApplied: isWrite && wasSent, retryAfterMs: undefined, node };
   }
-  return refusalOf(outcome.status, outcome.headers["retry-after"], outcome.body, isWrite, node);
+  return failureOfAnswer(outcome.status, outcome.headers["retry-after"], outcome.body, isWrite, node);
 }
 
-export function refusalOf(
+export function failureOfAnswer(
   status: number,
   retryAfter: string | undefined,
   body: Uint8Array,

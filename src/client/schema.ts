@@ -42,7 +42,7 @@ export class SchemaBucket extends ClientBucket {
    */
   withValid<Result>(key: string, value: unknown, use: (valid: unknown) => Result): Result | Promise<Result> {
     const goOn = (result: SchemaResult<unknown>): Result => {
-      if (result.issues) throw refusalOf(this.name, key, result.issues);
+      if (result.issues) throw schemaError(this.name, key, result.issues);
       return use(result.value);
     };
     const result = this.schema["~standard"].validate(value);
@@ -88,7 +88,7 @@ async function refuseEdit(): Promise<never> {
   throw badRequest("a schema cannot validate the changes of counters, sets and maps: call db.bucket without one");
 }
 
-function refusalOf(bucket: string, key: string, issues: readonly SchemaIssue[]): BadRequestError {
+function schemaError(bucket: string, key: string, issues: readonly SchemaIssue[]): BadRequestError {
   const named = issues.slice(0, NAMED_ISSUES_MAX).map(({ path, message }) => {
     const steps = Array.from(path ?? [], (step) => stepTo(typeof step === "object" ? step?.key : step));
     return `value${steps.join("")}: ${message}`;

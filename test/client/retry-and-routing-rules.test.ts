@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CircuitBreaker, HEALTH, type Health } from "../../src/client/connection/endpoint.js";
 import { choose } from "../../src/client/nodes.js";
-import { backoffMs, refusalOf, restMsAfter, retryRuleFor } from "../../src/client/retry.js";
+import { backoffMs, failureOfAnswer, restMsAfter, retryRuleFor } from "../../src/client/retry.js";
 
 const HIGHEST = { u32: () => 2 ** 32 - 1 };
 const LOWEST = { u32: () => 0 };
@@ -38,7 +38,7 @@ test("a failed request is repeated only if that is safe, and costs a token only 
 
 test("the refusal of a level names the option that the caller gave", () => {
   const detailOf = (detail: string) =>
-    refusalOf(400, undefined, Buffer.from(JSON.stringify({ code: "bad-request", detail })), false, "n1").detail;
+    failureOfAnswer(400, undefined, Buffer.from(JSON.stringify({ code: "bad-request", detail })), false, "n1").detail;
   assert.equal(detailOf('w takes ANY, ONE, not "ON"'), 'consistency takes ANY, ONE, not "ON"');
   assert.equal(detailOf("ttl takes a duration"), "ttl takes a duration");
 });

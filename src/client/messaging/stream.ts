@@ -7,7 +7,7 @@ import { EventParser } from "../../util/event-parser.js";
 import type { Endpoint } from "../connection/endpoint.js";
 import type { HttpOutcome } from "../connection/messages.js";
 import { errorOf, type MurmurError } from "../errors.js";
-import { failureOf, refusalOf } from "../retry.js";
+import { failureOf, failureOfAnswer } from "../retry.js";
 import type { ClientParts } from "../shared.js";
 import { tooOld } from "./publish.js";
 
@@ -90,7 +90,7 @@ export class Stream {
     response.on("error", (error: NodeJS.ErrnoException) => this.onBroken(error.code ?? error.message));
     if (status === 404) return this.end(errorOf(tooOld(url)));
     if (status !== 200) {
-      response.once("data", (body) => this.end(errorOf(refusalOf(status, undefined, body, false, url))));
+      response.once("data", (body) => this.end(errorOf(failureOfAnswer(status, undefined, body, false, url))));
     } else response.setEncoding("utf8").on("data", (text: string) => this.onText(text));
     response.on("end", () => this.onBroken(`the stream has ended, with the status ${status}`));
   }

@@ -41,7 +41,7 @@ const SHOWN_MEMBERS_MAX = 5;
 export function validate<T>(shape: Shape<T>, json: unknown, runCheck?: RunCheck): T {
   const findings: Findings = { runCheck, violations: [] };
   const request = shape(json, "", findings);
-  if (findings.violations.length > 0) throw refusalOf(findings.violations);
+  if (findings.violations.length > 0) throw validationError(findings.violations);
   if (findings.badValue !== undefined) throw findings.badValue;
   return request;
 }
@@ -59,7 +59,7 @@ export async function validateInSlices<T>(shape: Shape<T>, json: unknown, slices
   return validate(shape, json, () => results[next++]);
 }
 
-function refusalOf(violations: readonly string[]): DynamoError {
+function validationError(violations: readonly string[]): DynamoError {
   const ofTable = violations.filter((each) => each.includes(" at 'tableName' failed"));
   const told = ofTable.length > 0 ? ofTable : violations;
   return invalid(`${told.length} validation error${told.length === 1 ? "" : "s"} detected: ${told.join("; ")}`);
@@ -80,7 +80,7 @@ function shown(json: unknown, depth: number): string {
 function violate(findings: Findings, json: unknown, path: string, constraint: string): void {
   const value = json === null ? "null" : `'${shown(json, 0)}'`;
   findings.violations.push(`Value ${value} at '${path}' failed to satisfy constraint: Member must ${constraint}`);
-  if (findings.violations.length === VIOLATIONS_MAX) throw refusalOf(findings.violations);
+  if (findings.violations.length === VIOLATIONS_MAX) throw validationError(findings.violations);
 }
 
 function isWithin({ min, max }: Bounds, measure: number, json: unknown, path: string, findings: Findings): boolean {

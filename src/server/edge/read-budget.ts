@@ -316,7 +316,15 @@ export class ReadBudget {
     return mayFetch && claim.account.rank < this.firstRank && !this.waitsForClient(claim);
   }
 
-  /** Whether a claim may grow. Its own bytes do not count, so that a read which is larger than the budget succeeds. */
+  /**
+   * Whether a claim may grow. Its own bytes do not count, so that a read which is larger than the budget succeeds.
+   *
+   * With a budget of 128 MiB, two MGETs of 100 values of 1 MiB may have 64 MiB each. The budget is then full, and neither
+   * frees a byte before it has all its values. So the older one overdraws, and 164 MiB are in use until it has answered.
+   * An MGET of 200 such values stops at 128 MiB (`OLDEST_BYTES_MAX`). A request whose client does not read counts as
+   * older than nobody, so one request after the other could overdraw. That ends when the others hold 256 MiB
+   * (`OVERDRAFT_FACTOR`). Nobody overdraws while answers that are being read fill the budget, since those free it soon.
+   */
   hasRoom(claim: Claim): boolean {
     const { readBytesPendingMax } = this.limits;
     const { usedBytes } = this;

@@ -21,10 +21,10 @@ export function tableWriteRefusal({ dynamodb }: Pick<BucketConfig, "dynamodb">, 
 
 /** Why an operator may not give this command. To drop the bucket of a table is allowed, and deletes the table. */
 export function tableCommandRefusal({ buckets }: ClusterState, command: Command): string | undefined {
-  const refusalOf = (name: string) => tableWriteRefusal(buckets.get(name)?.settings ?? {}, `${name}: `)?.detail;
+  const bucketRefusal = (name: string) => tableWriteRefusal(buckets.get(name)?.settings ?? {}, `${name}: `)?.detail;
   if (command.kind === "drop-bucket") {
-    return buckets.get(command.name)?.settings.dynamodb?.table === undefined ? refusalOf(command.name) : undefined;
+    return buckets.get(command.name)?.settings.dynamodb?.table === undefined ? bucketRefusal(command.name) : undefined;
   }
   const changes = command.kind === "alter" ? command.changes : [];
-  return changes.map((change) => ("name" in change ? refusalOf(change.bucket) : undefined)).find(Boolean);
+  return changes.map((change) => ("name" in change ? bucketRefusal(change.bucket) : undefined)).find(Boolean);
 }

@@ -29,7 +29,7 @@ export function alterBucket(
     if (chosen instanceof Problem) return chosen;
     const dropped = chosen.find(({ bucket }) => call.edge.node.isDropped(bucket));
     if (dropped !== undefined) return call.edge.unknownBucket(dropped.bucket);
-    const refusal = chosen.map((change) => refusalOf(view, change)).find((each) => each !== undefined);
+    const refusal = chosen.map((change) => featureRefusal(view, change)).find((each) => each !== undefined);
     if (refusal !== undefined) return conflict(refusal);
     const changes = chosen.filter((change) => !isInEffect(featuresIn(view, change.bucket), change));
     return changes.length === 0 ? undefined : { kind: "alter", changes };
@@ -44,7 +44,7 @@ export function laterRefusal(call: Decider, view: ClusterView, chosen: readonly 
   const changes = chosen.filter((change) => !isInEffect(featuresIn(view, change.bucket), change));
   const command = { kind: "alter", changes } as const;
   const refusal =
-    chosen.map((change) => refusalOf(view, change)).find((each) => each !== undefined) ??
+    chosen.map((change) => featureRefusal(view, change)).find((each) => each !== undefined) ??
     tableCommandRefusal(view.state, command) ??
     (changes.length === 0 ? undefined : call.edge.reports.clusterLog()?.releaseRefusal(command));
   return refusal === undefined ? undefined : conflict(refusal);
@@ -60,7 +60,7 @@ function isInEffect({ feed, indexes }: BucketFeatures, change: FeatureChange): b
   return indexes.some(({ name }) => name === change.name) === (change.kind === "create-index");
 }
 
-function refusalOf(view: ClusterView, change: FeatureChange): string | undefined {
+function featureRefusal(view: ClusterView, change: FeatureChange): string | undefined {
   const { bucket } = change;
   const objections = nodesOf(view.state.topology).flatMap((node) => {
     const file = view.reports.get(node)?.declarations;

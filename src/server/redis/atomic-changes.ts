@@ -17,7 +17,7 @@ import { OnceAMinute } from "../../util/once-a-minute.js";
 import type { Edge } from "../edge/edge.js";
 import { retryConflicts } from "../edge/queues/conflict-retries.js";
 import type { Claim } from "../edge/read-budget.js";
-import { type Step, withReplyLimit } from "./command.js";
+import { type CommandStep, withReplyLimit } from "./command.js";
 import type { DeferredReply, Draft } from "./draft.js";
 import {
   hasScript,
@@ -48,7 +48,7 @@ export interface Watched {
 
 export interface AtomicChange {
   /** The steps, which run in this order. They run again after a conflict, so they must do nothing but edit drafts. */
-  readonly steps: readonly Step[];
+  readonly steps: readonly CommandStep[];
   /** The key of each step. */
   readonly targets: readonly Target[];
   readonly watched: readonly Watched[];

@@ -52,7 +52,7 @@ export const DECIDES: KeyUse = { readsValue: true, needsReadRole: true, writes: 
 export type StepWork = (draft: Draft) => DeferredReply;
 
 /** What a command does with one of its keys. */
-export interface Step {
+export interface CommandStep {
   readonly key: string;
   readonly use: KeyUse;
   readonly work: StepWork;
@@ -63,7 +63,7 @@ export interface Step {
 }
 
 export interface Plan {
-  readonly steps: readonly Step[];
+  readonly steps: readonly CommandStep[];
   /**
    * Makes the command's reply from the replies of all steps. It is called once, when they are stored, so a script
    * publishes its messages here. A plan without `join` has exactly one step.
@@ -154,7 +154,7 @@ export function laneOf({ command, args }: Call): Lane {
  * Wraps the steps so that reads are refused once their replies together are too large. All replies stay in memory until
  * the last one is known. A script may write too, so it fails the whole change instead.
  */
-export function withReplyLimit(steps: readonly Step[]): readonly Step[] {
+export function withReplyLimit(steps: readonly CommandStep[]): readonly CommandStep[] {
   if (steps.length === 1) return steps;
   let bytes = 0;
   return steps.map(({ prepare, ...step }, index) => ({

@@ -66,7 +66,7 @@ export class Connection {
     // Without an end or an error it was this node that cut the connection, and the client will send the rest again.
     socket.on("close", (hadError) => (hadError || this.hasEnded ? this.onEnd() : this.leave()));
     // Connections are limited, and stay however idle they are. So strangers must not keep one.
-    const timer = setTimeout(() => this.session.refusalOf("token") && this.leave(), edge.limits.headersDeadlineMs);
+    const timer = setTimeout(() => this.session.roleRefusal("token") && this.leave(), edge.limits.headersDeadlineMs);
     socket.once("close", () => clearTimeout(timer));
   }
 
@@ -180,12 +180,12 @@ export class Connection {
     try {
       return this.session.run(call);
     } catch (thrown) {
-      return this.refusalOf(thrown, call.name);
+      return this.replyToThrown(thrown, call.name);
     }
   }
 
   /** The reply for anything that was thrown. What is no refusal is a bug, which fails only its command. */
-  private refusalOf(thrown: unknown, command?: string): Refusal {
+  private replyToThrown(thrown: unknown, command?: string): Refusal {
     if (thrown instanceof Refusal) return thrown;
     const { detail } = this.edge.internalErrors.report("redis", thrown, command);
     // A transaction that lacks the failed command must not be made.
@@ -200,7 +200,7 @@ export class Connection {
       return request && this.session.prepare(request);
     } catch (thrown) {
       this.isLeaving = true;
-      return this.refusalOf(thrown);
+      return this.replyToThrown(thrown);
     }
   }
 
@@ -274,7 +274,7 @@ export class Connection {
     try {
       known = await reply;
     } catch (thrown) {
-      known = this.refusalOf(thrown, call.name);
+      known = this.replyToThrown(thrown, call.name);
     }
     const text = this.encoded(known);
     const mayShare = account.bytes > 0 && hasLargeValues(known, text.length);
@@ -306,7 +306,7 @@ export class Connection {
     try {
       return encodeReply(reply, protocol);
     } catch (thrown) {
-      const refusal = this.refusalOf(thrown);
+      const refusal = this.replyToThrown(thrown);
       this.countError(refusal);
       return encodeReply(refusal, protocol);
     }

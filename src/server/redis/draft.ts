@@ -131,7 +131,7 @@ export class Draft implements Editable {
     this.ownAnswers.push(own);
     return () => {
       const { status, text } = this.answers[index] as EditAnswer;
-      return status === "done" ? toReply(text) : refusalOf(status, edit);
+      return status === "done" ? toReply(text) : editRefusal(status, edit);
     };
   }
 }
@@ -140,7 +140,7 @@ export function checkLength(bytes: number, bytesMax: number): void {
   if (bytes > bytesMax) throw unsupported(`string exceeds maximum allowed size of ${bytesMax} bytes (valueBytesMax)`);
 }
 
-function refusalOf(status: EditAnswer["status"], edit: AnyEdit): Refusal {
+function editRefusal(status: EditAnswer["status"], edit: AnyEdit): Refusal {
   const type = "type" in edit ? edit.type : undefined;
   if (status === "wrong-type") return WRONG_TYPE;
   if (type === "zset") return new Refusal("ERR resulting score is not a number (NaN)");

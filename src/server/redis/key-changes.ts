@@ -19,7 +19,7 @@ import { retryConflicts } from "../edge/queues/conflict-retries.js";
 import { KeyTurns } from "../edge/queues/key-turns.js";
 import { TimeSlices } from "../edge/queues/time-slices.js";
 import type { Claim } from "../edge/read-budget.js";
-import type { Step } from "./command.js";
+import type { CommandStep } from "./command.js";
 import { type DeferredReply, Draft } from "./draft.js";
 import { timeOfDraft } from "./draft-time.js";
 import { contentBesideExpiry, editedJsonOf, lazyValueIn } from "./json-entries.js";
@@ -31,7 +31,7 @@ import type { Statistics } from "./statistics.js";
 
 /** The steps of a command or a transaction on one key. */
 export interface Job {
-  readonly steps: readonly Step[];
+  readonly steps: readonly CommandStep[];
   /**
    * The consistency levels at which the key is read before the steps, and written after them. Undefined means no read,
    * or no write.
@@ -249,7 +249,7 @@ function hasChanged({ watched }: Job, view: View, draft: Draft): boolean {
   return watched !== undefined && (draft.changes.length > 0 || watched !== versionIn(view, draft));
 }
 
-export function runStep({ work }: Step, draft: Draft): DeferredReply {
+export function runStep({ work }: CommandStep, draft: Draft): DeferredReply {
   try {
     return work(draft);
   } catch (thrown) {

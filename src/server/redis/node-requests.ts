@@ -145,7 +145,7 @@ class KeyPlan implements FetchPlan<ReadOutcome> {
   }
 }
 
-type Change = Pick<WriteRequest, "op" | "context" | "condition" | "stampUs">;
+type KeyWrite = Pick<WriteRequest, "op" | "context" | "condition" | "stampUs">;
 
 export class NodeRequests {
   private readonly reads: Batcher<ReadRequest, ReadOutcome>;
@@ -191,7 +191,7 @@ export class NodeRequests {
   }
 
   /** Writes a key. The caller makes sure that no other write of this key is under way through this object. */
-  async write(target: Target, level: Level, change: Change): Promise<Extract<WriteOutcome, { ok: true }>> {
+  async write(target: Target, level: Level, change: KeyWrite): Promise<Extract<WriteOutcome, { ok: true }>> {
     const { edge } = this;
     const { bucket, key, kind, checkedAtStep } = target;
     const { op, context, condition, stampUs } = change;

@@ -14,12 +14,12 @@ import { type AtomicChange, type AtomicChanges, keysOf, mayWrite, TOO_LARGE, typ
 import { RefusedChoices } from "./choices.js";
 import {
   type Call,
+  type CommandStep,
   joinReplies,
   type KeyUse,
   NewPlan,
   type Plan,
   STEPS_MAX,
-  type Step,
   withReplyLimit,
 } from "./command.js";
 import { leaveIfCutOff } from "./commands/sentinel.js";
@@ -234,9 +234,9 @@ export class Session {
     const { levels, bytes } = call;
     const steps = withReplyLimit(plan.steps);
     const targets = this.targetsOf(plan, call);
-    const take = (step: Step, index: number) =>
+    const take = (step: CommandStep, index: number) =>
       this.submit(targets[index] as Target, [step], { levels, bytes: steps.length === 1 ? bytes : (step.bytes ?? 0) });
-    if (steps.length === 1) return joinReplies(plan, (await take(steps[0] as Step, 0)) ?? []);
+    if (steps.length === 1) return joinReplies(plan, (await take(steps[0] as CommandStep, 0)) ?? []);
     const replies: Reply[] = [];
     let replyBytes = 0;
     while (replies.length < steps.length) {
@@ -277,7 +277,7 @@ export class Session {
   /** Runs these steps on one key as one change. See `KeyQueue.add` for the result. */
   submit(
     target: Target,
-    steps: readonly Step[],
+    steps: readonly CommandStep[],
     { levels, bytes }: Pick<Call, "levels" | "bytes">,
     watched?: string,
   ): Promise<Reply[] | undefined> {
@@ -334,7 +334,7 @@ export class Session {
    * Why the session's token lacks a role, or undefined if it has it. Without `bucket`, the role is needed for all
    * buckets.
    */
-  refusalOf(role: RequiredRole, bucket?: string): Refusal | undefined {
+  roleRefusal(role: RequiredRole, bucket?: string): Refusal | undefined {
     const { access } = this.node.edge;
     const { credentials } = this;
     const problem =
@@ -348,7 +348,7 @@ export class Session {
   }
 
   allow(role: RequiredRole, bucket?: string): void {
-    const refusal = this.refusalOf(role, bucket);
+    const refusal = this.roleRefusal(role, bucket);
     if (refusal !== undefined) throw refusal;
   }
 

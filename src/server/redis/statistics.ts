@@ -1,7 +1,7 @@
 /**
  * What a node counts for INFO and CLIENT LIST, from its start on.
  */
-import { READS, type Step } from "./command.js";
+import { type CommandStep, READS } from "./command.js";
 import type { Draft } from "./draft.js";
 import type { Session } from "./session.js";
 
@@ -20,7 +20,7 @@ export class Statistics {
   readonly byCommand = new Map<string, { calls: number; totalMs: number }>();
 
   /** Counts the reads among the steps that have run on a draft. */
-  countReads(steps: readonly Step[], { value }: Draft): void {
+  countReads(steps: readonly CommandStep[], { value }: Draft): void {
     for (const { use } of steps) {
       if (use !== READS) continue;
       if (value === undefined) this.misses++;

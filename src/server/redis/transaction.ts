@@ -8,7 +8,7 @@
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import { BEFORE_EXACT, EXACT_LINE } from "../../core/config/cluster.js";
 import { TOO_LARGE } from "./atomic-changes.js";
-import { type Call, DECIDES, type Plan, type Step } from "./command.js";
+import { type Call, type CommandStep, DECIDES, type Plan } from "./command.js";
 import type { Target } from "./keyspace.js";
 import { asRefusal, Refusal, unsupported } from "./reply.js";
 import type { Session } from "./session.js";
@@ -38,7 +38,7 @@ export class Transaction {
   /** The database of the next command. */
   db: number;
   /** The steps of all queued commands, and the key of each. */
-  readonly steps: Step[] = [];
+  readonly steps: CommandStep[] = [];
   readonly targets: Target[] = [];
   /** The ids of all keys, with the watched ones. */
   private readonly ids: Set<string>;
@@ -84,7 +84,7 @@ export class Transaction {
     this.queued.push({ call, plan });
   }
 
-  private addStep(step: Step, name: string): void {
+  private addStep(step: CommandStep, name: string): void {
     const { key, use } = step;
     const { session, db } = this;
     const target = session.target(db, key, use, name);

@@ -261,7 +261,7 @@ export interface RefusedEnd {
   readonly isRemoved?: boolean;
 }
 
-interface Step {
+interface HandshakeStep {
   /** Messages to send, in order. */
   readonly toSend: readonly Uint8Array[];
   /** How the handshake has ended, or undefined if it continues. */
@@ -319,7 +319,7 @@ export class Handshake {
     return [this.diallerHello];
   }
 
-  onMessage(message: Uint8Array): Step {
+  onMessage(message: Uint8Array): HandshakeStep {
     assert(this.awaits !== "nothing", "no message is handled after the end");
     try {
       const kind = new Reader(message).u8();
@@ -343,7 +343,7 @@ export class Handshake {
     }
   }
 
-  private onHello(message: Uint8Array): Step {
+  private onHello(message: Uint8Array): HandshakeStep {
     const them = readHello(message);
     this.them = them;
     const reply: Uint8Array[] = [];
@@ -382,7 +382,7 @@ export class Handshake {
     return { field: "secret", ours, theirs };
   }
 
-  private onProof(message: Uint8Array): Step {
+  private onProof(message: Uint8Array): HandshakeStep {
     const isProof = (secret: Uint8Array | undefined) => {
       this.secret = secret;
       return this.verify(KIND.proof, message) !== undefined;
@@ -391,7 +391,7 @@ export class Handshake {
     return this.await("facts", [this.withMac(KIND.facts, this.ownFacts())]);
   }
 
-  private onFacts(message: Uint8Array): Step {
+  private onFacts(message: Uint8Array): HandshakeStep {
     const body = this.verify(KIND.facts, message);
     if (body === undefined) return this.refuseSecret();
     this.readTheirs(new Reader(body));
@@ -447,14 +447,14 @@ export class Handshake {
   }
 
   /** The facts are compared again, because this node may have stopped asking for a layout meanwhile. */
-  private onWelcome(message: Uint8Array): Step {
+  private onWelcome(message: Uint8Array): HandshakeStep {
     if (this.verify(KIND.welcome, message) === undefined) return this.refuseSecret();
     const difference = this.factsDifference();
     return difference === undefined ? this.accept([]) : this.refuse(difference);
   }
 
   /** Handles a refusal by the peer. Its `ours` is this node's `theirs`. */
-  private onRefused(message: Uint8Array): Step {
+  private onRefused(message: Uint8Array): HandshakeStep {
     if (this.them === undefined) return this.broken("a refusal before a hello");
     const reader = new Reader(message);
     reader.u8();
@@ -465,14 +465,14 @@ export class Handshake {
     return this.end([], { ...this.refused(difference), isRemoved });
   }
 
-  private refuse(difference: Difference, before: readonly Uint8Array[] = []): Step {
+  private refuse(difference: Difference, before: readonly Uint8Array[] = []): HandshakeStep {
     const end = this.refused(difference);
     const { field, ours, theirs } = end.refusal;
     const message = new Writer().u8(KIND.refused).text(field).text(ours).text(theirs).finish();
     return this.end([...before, message], end);
   }
 
-  private refuseSecret(): Step {
+  private refuseSecret(): HandshakeStep {
     return this.refuse({ field: "secret", ours: "a secret", theirs: "a different secret" });
   }
 
@@ -484,22 +484,22 @@ export class Handshake {
     return { kind: "refused", refusal, bySenior: isSettled || byOlder, byOlder };
   }
 
-  private accept(toSend: readonly Uint8Array[]): Step {
+  private accept(toSend: readonly Uint8Array[]): HandshakeStep {
     const { from, instance } = this.other();
     const abilities = this.namedAbilities ?? this.other().abilities;
     return this.end(toSend, { kind: "accepted", peer: from, instance, abilities, settings: this.theirSettings });
   }
 
-  private broken(detail: string): Step {
+  private broken(detail: string): HandshakeStep {
     return this.end([], { kind: "broken", detail });
   }
 
-  private end(toSend: readonly Uint8Array[], end: HandshakeEnd): Step {
+  private end(toSend: readonly Uint8Array[], end: HandshakeEnd): HandshakeStep {
     this.awaits = "nothing";
     return { toSend, end };
   }
 
-  private await(next: Awaited, toSend: readonly Uint8Array[]): Step {
+  private await(next: Awaited, toSend: readonly Uint8Array[]): HandshakeStep {
     this.awaits = next;
     return { toSend, end: undefined };
   }

@@ -43,7 +43,7 @@ export async function send(path: string, options: RequestInit = {}): Promise<Res
 }
 
 /** The error of an answer. It is only for routes that every node of this release has: 404 or 405 means an earlier release. */
-export async function refusalOf(answer: Response): Promise<Refusal> {
+export async function refusalInAnswer(answer: Response): Promise<Refusal> {
   const { status } = answer;
   if (status === 404 || status === 405)
     return new Refusal(404, "this node runs an earlier release, which cannot tell this");
@@ -54,7 +54,7 @@ export async function refusalOf(answer: Response): Promise<Refusal> {
 
 export async function ask<Report>(path: string, options?: RequestInit): Promise<Report> {
   const answer = await send(path, options);
-  if (!answer.ok) throw await refusalOf(answer);
+  if (!answer.ok) throw await refusalInAnswer(answer);
   return answer.json();
 }
 

@@ -24,7 +24,7 @@ export interface Shown {
   readonly level: string;
 }
 
-export interface Change {
+export interface ValueChange {
   /** The fields of a write in a batch. */
   readonly fields: { readonly delete?: true } & Partial<ValueAnswer> & { readonly ttl?: string | undefined };
   /** The operation on a counter, a set or a map, as JSON. It is sent as it was typed, so that its numbers keep their digits. */
@@ -48,7 +48,7 @@ export async function readStored(name: KeyName, level: string): Promise<Stored> 
 }
 
 /** Makes a change, unless the value is outdated. Throws why the change has failed. */
-export async function makeChange(shown: Shown, change: Change): Promise<Outcome> {
+export async function makeChange(shown: Shown, change: ValueChange): Promise<Outcome> {
   const isAgreed = shown.settings.writes === "agreed";
   const base = isAgreed && !change.isForced ? shown.stored : await readAgain(shown);
   if (!change.isForced && summaryOf(base) !== summaryOf(shown.stored)) return "outdated";

@@ -9,7 +9,7 @@ import { Fork } from "../parts/fork.js";
 import { Section } from "../parts/shell.js";
 import { duration } from "../parts/words.js";
 import { Refusal } from "./api.js";
-import { type Change, makeChange, type Outcome, type Shown } from "./key-change.js";
+import { makeChange, type Outcome, type Shown, type ValueChange } from "./key-change.js";
 import { Failure } from "./texts.js";
 import { base64Of, sizeOf, textOf, Value } from "./values.js";
 
@@ -52,7 +52,7 @@ export function KeyValue(props: KeyValueProps): VNode {
   const [first] = contents;
   const type = settings.cells ?? settings.type;
   const example = OPERATIONS[type];
-  const change = async (wanted: Change) => {
+  const change = async (wanted: ValueChange) => {
     setBusy(true);
     const outcome = await makeChange(props, wanted).catch((thrown: Error) => thrown);
     setBusy(false);

@@ -10,7 +10,7 @@ import { Section } from "../parts/shell.js";
 import { type Call, callsOf, needOf } from "../parts/trace.js";
 import { TraceTimeline } from "../parts/way.js";
 import { counted, list, shellWord } from "../parts/words.js";
-import { ask, type Loaded, queryOf, refusalOf, send, useLoaded } from "./api.js";
+import { ask, type Loaded, queryOf, refusalInAnswer, send, useLoaded } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { type Outcome, readStored, type Stored } from "./key-change.js";
 import { KeyValue } from "./key-value.js";
@@ -52,7 +52,9 @@ export function Key({ overview, name }: { readonly overview: Overview; readonly 
   const reached = owners.filter(({ state }) => state === "same" || state === "behind");
   const repair = async () => {
     const answer = await read(name, String(reached.length), undefined).catch((error: Error) => error);
-    setRepairFailure(answer instanceof Error ? answer : hasEnvelope(answer) ? undefined : await refusalOf(answer));
+    setRepairFailure(
+      answer instanceof Error ? answer : hasEnvelope(answer) ? undefined : await refusalInAnswer(answer),
+    );
     again();
   };
   const onChanged = (outcome: Outcome) => {
@@ -183,7 +185,7 @@ async function inspect(name: KeyName, level: string): Promise<Inspection> {
   const answer = await read(name, level, "never");
   const about = { level, replicas, calls: callsOf(answer.headers.get("server-timing")), takenMs: performance.now() };
   if (!hasEnvelope(answer)) {
-    const failure = await refusalOf(answer);
+    const failure = await refusalInAnswer(answer);
     // A wrong name or a missing role is no state of the key.
     if (failure.status < 500) throw failure;
     return { ...about, stored: undefined, failure };

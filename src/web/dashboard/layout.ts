@@ -12,7 +12,7 @@ import { useReport } from "./api.js";
 import { type Column, table } from "./table.js";
 import { ago, whenLoaded, withCode } from "./texts.js";
 
-type Change = NonNullable<LayoutReport["change"]>;
+type LayoutChange = NonNullable<LayoutReport["change"]>;
 
 const EVERY_MS = 1500;
 const ABOUT_LEADER =
@@ -78,7 +78,7 @@ function sentenceOf(changes: readonly string[]): string {
   return `${changes.join("; ").replace(/^./, (first) => first.toUpperCase())}.`;
 }
 
-function Progress({ change, nowMs }: { readonly change: Change; readonly nowMs: number }): VNode {
+function Progress({ change, nowMs }: { readonly change: LayoutChange; readonly nowMs: number }): VNode {
   const { phase, done, copiedBytes, leftMs, begunAt, by } = change;
   const now = Object.keys(PHASES).indexOf(phase);
   const step = ([name, words]: [string, string], index: number) =>

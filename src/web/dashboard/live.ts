@@ -5,7 +5,7 @@ import type { ClusterStatus } from "#built/api/reports/reports.js";
 import type { Overview, Second } from "#built/api/reports/survey-reports.js";
 import { useEffect, useState } from "../lib/preact.js";
 import { EventParser } from "../parts/events.js";
-import { ask, Refusal, refusalOf, send } from "./api.js";
+import { ask, Refusal, refusalInAnswer, send } from "./api.js";
 
 export const SECONDS_SHOWN = 180;
 const RETRY_MS = 2000;
@@ -77,9 +77,9 @@ async function listen(stop: AbortSignal, onOverview: OnOverview): Promise<void> 
   let timer = watch();
   try {
     const answer = await send("v1/cluster/events", { signal });
-    if (answer.status === 401) throw await refusalOf(answer);
+    if (answer.status === 401) throw await refusalInAnswer(answer);
     if (!answer.ok) {
-      const { message } = await refusalOf(answer);
+      const { message } = await refusalInAnswer(answer);
       const cluster = await ask<ClusterStatus>("v1/cluster", { signal });
       return onOverview({ at: cluster.clockMs ?? Date.now(), cluster, findings: [], vitals: [], missing: [] }, message);
     }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Claim, ReadBudget } from "../../../src/server/edge/read-budget.js";
-import type { Step } from "../../../src/server/redis/command.js";
+import type { CommandStep } from "../../../src/server/redis/command.js";
 import type { KeyChanges } from "../../../src/server/redis/key-changes.js";
 import { KeyQueue } from "../../../src/server/redis/key-queue.js";
 import type { Target } from "../../../src/server/redis/keyspace.js";
@@ -12,7 +12,7 @@ import { JobRefusal, type Refusal } from "../../../src/server/redis/reply.js";
 /** A change is named by its keys, which are letters. It is answered with that name, or the first word of its refusal. */
 function queueOf(onMake: (names: string[]) => void = () => {}, requestDeadlineMs = 60_000) {
   const tried: string[] = [];
-  const make = async (changes: readonly { readonly steps: readonly Step[] }[]) => {
+  const make = async (changes: readonly { readonly steps: readonly CommandStep[] }[]) => {
     const names = changes.map(({ steps }) => steps.map(({ key }) => key).join(""));
     tried.push(names.join(" "));
     onMake(names);
@@ -26,7 +26,7 @@ function queueOf(onMake: (names: string[]) => void = () => {}, requestDeadlineMs
     { flowingBytes: 0 },
   );
   const add = (name: string, session = 0) => {
-    const steps = [...name].map((key) => ({ key, use: { writes: true } }) as Step);
+    const steps = [...name].map((key) => ({ key, use: { writes: true } }) as CommandStep);
     const targets = [...name].map((id) => ({ id, kind: "agreed" }) as Target);
     const common = { steps, session, bytes: 1, account: budget.open() };
     const job = {

@@ -1,14 +1,14 @@
 /** The replies of a transaction stay in memory until the last one is known, so their sum has a limit. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DECIDES, READS, type Step, withReplyLimit } from "../../../src/server/redis/command.js";
+import { type CommandStep, DECIDES, READS, withReplyLimit } from "../../../src/server/redis/command.js";
 import { Draft } from "../../../src/server/redis/draft.js";
 import { JobRefusal, Refusal, replyLimiter } from "../../../src/server/redis/reply.js";
 
 /** Two of these fit into a reply, and three do not. */
 const LARGE = "v".repeat(30 * 1024 * 1024);
 
-async function runAll(steps: readonly Step[]): Promise<void> {
+async function runAll(steps: readonly CommandStep[]): Promise<void> {
   const draft = new Draft(undefined, 0, 0, false);
   for (const step of steps) {
     await step.prepare?.(draft);
@@ -19,7 +19,7 @@ async function runAll(steps: readonly Step[]): Promise<void> {
 test("no further script runs once the replies or errors before it are too large", async () => {
   for (const reply of [LARGE, new Refusal(LARGE)]) {
     let runs = 0;
-    const script: Step = { key: "k", use: DECIDES, prepare: async () => void runs++, work: () => reply };
+    const script: CommandStep = { key: "k", use: DECIDES, prepare: async () => void runs++, work: () => reply };
     await assert.rejects(runAll(withReplyLimit(Array(10).fill(script))), JobRefusal);
     assert.equal(runs, 3);
   }

@@ -3,9 +3,9 @@
  */
 import { excerpt } from "../errors.js";
 import { type AttributeValue, type Item, own } from "../values/value.js";
-import type { Path, PathTree, Step } from "./tree.js";
+import type { Path, PathStep, PathTree } from "./tree.js";
 
-export function childOf(value: AttributeValue | undefined, step: Step): AttributeValue | undefined {
+export function childOf(value: AttributeValue | undefined, step: PathStep): AttributeValue | undefined {
   return typeof step === "string" ? own(value?.M, step) : value?.L?.[step];
 }
 
@@ -13,7 +13,7 @@ export function valueAt(item: Item, path: Path): AttributeValue | undefined {
   return path.reduce(childOf, { M: item });
 }
 
-export function showPath(path: readonly Step[]): string {
+export function showPath(path: readonly PathStep[]): string {
   return `[${path.map((step) => (typeof step === "string" ? excerpt(step) : `[${step}]`)).join(", ")}]`;
 }
 
@@ -35,14 +35,17 @@ export function addPath<Leaf>(tree: PathTree<Leaf>, path: Path, leaf: Leaf): str
   return undefined;
 }
 
-function firstPathOf(node: unknown): Step[] {
+function firstPathOf(node: unknown): PathStep[] {
   const [first] = node instanceof Map ? node : [];
   return first === undefined ? [] : [first[0], ...firstPathOf(first[1])];
 }
 
 /** Builds a map, or a list in the order of the indexes and without gaps. Children that are undefined are left out. */
-export function documentOf(isList: boolean, children: Iterable<[Step, AttributeValue | undefined]>): AttributeValue {
-  const present = [...children].filter((child): child is [Step, AttributeValue] => child[1] !== undefined);
+export function documentOf(
+  isList: boolean,
+  children: Iterable<[PathStep, AttributeValue | undefined]>,
+): AttributeValue {
+  const present = [...children].filter((child): child is [PathStep, AttributeValue] => child[1] !== undefined);
   if (!isList) return { M: Object.fromEntries(present) };
   return { L: present.sort(([a], [b]) => Number(a) - Number(b)).map(([, value]) => value) };
 }
@@ -55,7 +58,7 @@ export function gather<Leaf>(
 ): Item {
   const visit = (node: PathTree<Leaf> | Leaf, value: AttributeValue | undefined): AttributeValue | undefined => {
     if (!(node instanceof Map)) return pick(value, node);
-    const children: [Step, AttributeValue][] = [];
+    const children: [PathStep, AttributeValue][] = [];
     for (const [step, below] of node) {
       const child = visit(below, childOf(value, step));
       if (child !== undefined) children.push([step, child]);

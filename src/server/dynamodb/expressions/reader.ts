@@ -9,7 +9,7 @@ import { LEVELS_MAX } from "../values/check.js";
 import type { AttributeValue } from "../values/value.js";
 import type { Placeholders } from "./placeholders.js";
 import { RESERVED_WORDS } from "./reserved-words.js";
-import type { Path, Step } from "./tree.js";
+import type { Path, PathStep } from "./tree.js";
 
 export const EXPRESSION_BYTES_MAX = 4096;
 const OPERATORS_MAX = 300;
@@ -107,7 +107,7 @@ export class Reader {
   }
 
   path(): Path {
-    const path: [string, ...Step[]] = [this.name()];
+    const path: [string, ...PathStep[]] = [this.name()];
     while (this.peek() === "." || this.peek() === "[") path.push(this.accept(".") ? this.name() : this.index());
     if (path.length > LEVELS_MAX) {
       this.complain(`The document path has too many nesting levels; nesting levels: ${path.length}`);

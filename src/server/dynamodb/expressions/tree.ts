@@ -4,11 +4,11 @@
 import type { AttributeValue } from "../values/value.js";
 
 /** A name leads into a map, and a number into a list. */
-export type Step = string | number;
-export type Path = readonly [string, ...Step[]];
+export type PathStep = string | number;
+export type Path = readonly [string, ...PathStep[]];
 
 /** Paths that share their first steps. No path is the start of another, and the steps of one node have one type. */
-export type PathTree<Leaf> = Map<Step, PathTree<Leaf> | Leaf>;
+export type PathTree<Leaf> = Map<PathStep, PathTree<Leaf> | Leaf>;
 
 /** The parser has checked the name of a call, and the number of its operands. `+` and `-` are calls too. */
 export interface Call {

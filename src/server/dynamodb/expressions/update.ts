@@ -7,7 +7,7 @@ import { calculate } from "../values/number.js";
 import { ITEM_BYTES_MAX, valueBytes } from "../values/size.js";
 import { type AttributeValue, type Item, membersOf, typeOf } from "../values/value.js";
 import { documentOf, gather, valueAt } from "./paths.js";
-import type { Action, Operand, PathTree, Step, Update } from "./tree.js";
+import type { Action, Operand, PathStep, PathTree, Update } from "./tree.js";
 
 export function checkKeyUntouched(update: Update, keyNames: readonly string[]): void {
   const name = keyNames.find((each) => update.actions.has(each));
@@ -32,7 +32,7 @@ export function applyUpdate(update: Update, before: Item): Item {
     level: number,
   ): AttributeValue | undefined => {
     if (node instanceof Map) {
-      const children = new Map<Step, AttributeValue | undefined>(old?.L?.entries() ?? Object.entries(old?.M ?? {}));
+      const children = new Map<PathStep, AttributeValue | undefined>(old?.L?.entries() ?? Object.entries(old?.M ?? {}));
       for (const [step, below] of node) {
         if ((typeof step === "string" ? old?.M : old?.L) === undefined) {
           throw invalid("The document path provided in the update expression is invalid for update");

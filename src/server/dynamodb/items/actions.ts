@@ -1,6 +1,7 @@
 /**
  * What a put, an update, a delete or a condition check does with one item, be it alone, in a batch or in a transaction.
  */
+
 import type { Delete, Put } from "../../../core/crdt/operation.js";
 import { utf8 } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
@@ -12,7 +13,7 @@ import type { Call } from "../operation.js";
 import type { Table } from "../tables/table.js";
 import { ITEM_BYTES_MAX, itemBytes } from "../values/size.js";
 import type { Item } from "../values/value.js";
-import type { Change, Edit, Target } from "./changes.js";
+import type { Edit, ItemChange, Target } from "./changes.js";
 import { type Address, addressOfItem, addressOfKey, checkIndexKeys, pick } from "./keys.js";
 
 export type ActionKind = "Put" | "Update" | "Delete" | "ConditionCheck";
@@ -35,7 +36,7 @@ export function unedited(before: Item | undefined): Edit {
 }
 
 /** The constructor checks all that does not depend on the stored item. By itself, an action is a change with one target. */
-export class Action implements Target, Change {
+export class Action implements Target, ItemChange {
   /** The item of a put, and otherwise the key. */
   readonly given: Item;
   readonly address: Address;

@@ -37,7 +37,7 @@ export interface Target {
   readonly isBlind: boolean;
 }
 
-export interface Change {
+export interface ItemChange {
   readonly targets: readonly Target[];
   /** The size of the request. */
   readonly bytes: number;
@@ -60,7 +60,7 @@ const PAUSE_MS = 2;
 const EVALUATION_MS_MAX = 20;
 
 interface Member extends GroupMember {
-  readonly change: Change;
+  readonly change: ItemChange;
   readonly resolve: (edits: readonly Edit[]) => void;
 }
 
@@ -84,7 +84,7 @@ export class Changes {
   }
 
   /** Resolves to the edits of the change, once they are stored. */
-  make(change: Change): Promise<readonly Edit[]> {
+  make(change: ItemChange): Promise<readonly Edit[]> {
     const { address, isBlind } = change.targets[0] as Target;
     // A plain put or delete cannot lose a race. It queues only where it could make others lose theirs again and again.
     const isPlain = isBlind && change.targets.length === 1;
@@ -99,7 +99,7 @@ export class Changes {
     return group.add(change);
   }
 
-  private async makeAtOnce(change: Change, { bucket, key, sort }: Address): Promise<readonly Edit[]> {
+  private async makeAtOnce(change: ItemChange, { bucket, key, sort }: Address): Promise<readonly Edit[]> {
     const edits = change.evaluate([undefined]);
     const op = edits[0]?.op;
     if (op !== undefined) await this.cells.write({ bucket, key, sort, op }, this.cells.deadlineMs(1, change.bytes));
@@ -116,7 +116,7 @@ class Group extends WaitingGroup<Member> {
     super(number);
   }
 
-  add(change: Change): Promise<readonly Edit[]> {
+  add(change: ItemChange): Promise<readonly Edit[]> {
     const untilMs = performance.now() + PATIENCE * this.cells.deadlineMs(change.targets.length, change.bytes);
     this.bytes += change.bytes;
     return new Promise((resolve, reject) => this.members.push({ change, untilMs, resolve, reject }));
@@ -144,7 +144,7 @@ class Group extends WaitingGroup<Member> {
 }
 
 /** Returns the results of all changes, or of the first ones if they are slow. */
-async function tryOnce(cells: Cells, changes: readonly Change[], deadlineMs: number): Promise<Result[]> {
+async function tryOnce(cells: Cells, changes: readonly ItemChange[], deadlineMs: number): Promise<Result[]> {
   const byId = draftsOf(changes);
   const drafts = [...byId.values()];
   const needed = drafts.filter(({ isBlind }) => !isBlind);
@@ -164,7 +164,7 @@ async function tryOnce(cells: Cells, changes: readonly Change[], deadlineMs: num
   }
 }
 
-function draftsOf(changes: readonly Change[]): Map<string, Draft> {
+function draftsOf(changes: readonly ItemChange[]): Map<string, Draft> {
   const drafts = new Map<string, Draft>();
   for (const { targets } of changes) {
     for (const { address, isBlind } of targets) {
@@ -190,7 +190,7 @@ async function readInto(cells: Cells, drafts: readonly Draft[]): Promise<number>
   return views.reduce((sum, view) => sum + bytesOfView(view), 0);
 }
 
-function evaluate(change: Change, byId: ReadonlyMap<string, Draft>): Result {
+function evaluate(change: ItemChange, byId: ReadonlyMap<string, Draft>): Result {
   const drafts = change.targets.map(({ address }) => byId.get(address.id) as Draft);
   try {
     const edits = change.evaluate(drafts.map(({ item }) => item));

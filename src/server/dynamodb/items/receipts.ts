@@ -2,18 +2,19 @@
  * The receipt of a `ClientRequestToken`: a cell with the hash of the request, which the transaction writes together with
  * its items. So a transaction that is sent again counts once, through any node, and also after an unknown outcome.
  */
+
 import { createHash } from "node:crypto";
 import { DynamoError } from "../errors.js";
 import type { Call } from "../operation.js";
 import { isObject } from "../values/check.js";
 import { putOf, unedited } from "./actions.js";
-import type { Change, Edit } from "./changes.js";
+import type { Edit, ItemChange } from "./changes.js";
 import { addressIn } from "./keys.js";
 
 const KEPT_MS = 10 * 60 * 1000;
 
 /** The change with the receipt as its last target. */
-export function withReceipt(change: Change, token: string, request: object, call: Call): Change {
+export function withReceipt(change: ItemChange, token: string, request: object, call: Call): ItemChange {
   const hash = createHash("sha256").update(JSON.stringify(request, inOrder)).digest("base64");
   const receipt = { request: { B: hash } };
   return {

@@ -13,7 +13,7 @@ import type { Table } from "../tables/table.js";
 import { Action, type ActionKind, type ActionRequest, CONDITION_FAILED, collectionMetricsOf } from "./actions.js";
 import { capacityFor, sizeOf, wantsCapacity } from "./capacity.js";
 import { type Cells, itemIn } from "./cells.js";
-import { type Change, type Changes, CONTENDED, type Edit } from "./changes.js";
+import { type Changes, CONTENDED, type Edit, type ItemChange } from "./changes.js";
 import { addressOfKey, hasDuplicates, SchemaMismatch } from "./keys.js";
 import {
   ReturnConsumedCapacity,
@@ -89,7 +89,7 @@ export async function transactWriteItems(changes: Changes, input: Input, call: C
   for (const write of request.TransactItems) writes.push(await slices.run(() => parsed(write)));
   const actions = await actionsOf(writes, wantsCapacity(request), call, slices);
   const token = request.ClientRequestToken;
-  const change: Change = {
+  const change: ItemChange = {
     targets: actions,
     bytes: call.bodyBytes,
     evaluate: (items) => allOrCancel(actions, DynamoError, (action, at) => action.edit(items[at])),

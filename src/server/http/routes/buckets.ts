@@ -28,14 +28,14 @@ import { mayExist } from "./generations.js";
 import { asInFile, CHANGEABLE_SETTINGS, type GivenSettings } from "./layout-parameters.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
-type Change = GivenSettings & {
+type SettingsChange = GivenSettings & {
   readonly reset: readonly Changeable[] | "all";
   readonly checkFeed: "feed-on" | "feed-off" | undefined;
 };
 
 const NAMES = CHANGEABLE.join(", ");
 
-const RESET: Parameter<Change["reset"]> = {
+const RESET: Parameter<SettingsChange["reset"]> = {
   description: `The settings whose overrides end, with commas between them: ${NAMES}; or all.`,
   schema: { type: "string", examples: ["ttl", "all"] },
   parse([text]) {
@@ -46,7 +46,7 @@ const RESET: Parameter<Change["reset"]> = {
   },
 };
 
-const CHECK_FEED: Parameter<Change["checkFeed"]> = {
+const CHECK_FEED: Parameter<SettingsChange["checkFeed"]> = {
   description: "on or off: the caller will switch the feed next. The change is refused if that would be.",
   schema: { type: "string", enum: ["on", "off"] },
   parse([text]) {
@@ -104,7 +104,7 @@ async function listBuckets(call: RouteCall): Promise<BucketsReport> {
   };
 }
 
-async function changeBucket(call: RouteCall<Change>): Promise<ChangedBucket | Problem> {
+async function changeBucket(call: RouteCall<SettingsChange>): Promise<ChangedBucket | Problem> {
   const { edge, path, query } = call;
   const name = path.slice(path.lastIndexOf("/") + 1);
   if (!isBucketName(name)) return badRequest(BUCKET_NAME_EXPECTED);
@@ -138,7 +138,7 @@ async function changeBucket(call: RouteCall<Change>): Promise<ChangedBucket | Pr
 }
 
 /** All overrides of a bucket after a change, whose values must pass the rules of a cluster file. */
-function overridesAfter(view: ClusterView, name: string, change: Change): BucketOverrides | Problem {
+function overridesAfter(view: ClusterView, name: string, change: SettingsChange): BucketOverrides | Problem {
   const { buckets, topology } = view.state;
   const present = settingsOf(view, name);
   const { type, cells, isAgreed } = present;

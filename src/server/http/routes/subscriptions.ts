@@ -16,7 +16,7 @@ import type { Edge } from "../../edge/edge.js";
 import { DRAINING } from "../server/connections.js";
 import { beginEvents } from "./events.js";
 
-export interface Change {
+export interface SubscriptionChange {
   readonly isAdded: boolean;
   readonly topics: readonly Topic[];
 }
@@ -61,7 +61,7 @@ export class Subscriptions {
   }
 
   /** Changes a stream of any node. Resolves when that is effective, or has ended the stream, or with a refusal. */
-  async change(id: string, change: Change): Promise<Problem | undefined> {
+  async change(id: string, change: SubscriptionChange): Promise<Problem | undefined> {
     const own = this.streams.get(id);
     if (own !== undefined) return own.change(change);
     const bytes = Buffer.from(JSON.stringify(change));
@@ -121,7 +121,7 @@ class Stream {
     return cancel === undefined ? FULL : undefined;
   }
 
-  change({ isAdded, topics }: Change): Problem | undefined {
+  change({ isAdded, topics }: SubscriptionChange): Problem | undefined {
     const refusal = topicsRefusal(this.edge, this.request, topics);
     if (refusal !== undefined) return refusal;
     for (const topic of topics) {

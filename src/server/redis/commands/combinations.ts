@@ -8,13 +8,13 @@ import { scoreText } from "../../../core/crdt/redis-value.js";
 import { integer, parseDouble, SYNTAX } from "../arguments.js";
 import { TOO_LARGE } from "../atomic-changes.js";
 import {
+  type CommandStep,
   type Commands,
   DECIDES,
   type KeyCommand,
   onEachKey,
   type Plan,
   READS,
-  type Step,
   type StepWork,
 } from "../command.js";
 import type { Draft } from "../draft.js";
@@ -125,7 +125,7 @@ function planStore(
 ): Plan {
   if (keys.length > TRANSACTION_KEYS_MAX) throw TOO_LARGE;
   const sources: Draft[] = [];
-  const opens = keys.map((key, index): Step => {
+  const opens = keys.map((key, index): CommandStep => {
     const work: StepWork = (draft) => {
       sources[index] = draft;
       return 0;

@@ -13,7 +13,7 @@ import { matchesGlob } from "../../../util/glob.js";
 import { STOOD_STILL } from "../../edge/caller-watch.js";
 import { Claim } from "../../edge/read-budget.js";
 import { SYNTAX } from "../arguments.js";
-import { type Args, type Commands, REPLACES, type Step } from "../command.js";
+import { type Args, type CommandStep, type Commands, REPLACES } from "../command.js";
 import { replicasAt } from "../levels.js";
 import { FailureRefusal } from "../node-requests.js";
 import { asRefusal, checkReplyBytes, OK, Refusal, type Reply, sizeOf } from "../reply.js";
@@ -102,7 +102,7 @@ function completeLevel({ node }: Session, bucket: string): Level {
 
 async function deleteAll(session: Session, db: number, names: readonly string[]): Promise<void> {
   const remove = (key: string): Promise<unknown> => {
-    const step: Step = { key, use: REPLACES, work: (draft) => draft.edit({ kind: "delete" }) };
+    const step: CommandStep = { key, use: REPLACES, work: (draft) => draft.edit({ kind: "delete" }) };
     return session.submit(session.target(db, key, REPLACES, "FLUSHDB"), [step], { levels: session.levels, bytes: 0 });
   };
   for (let from = 0; from < names.length; from += DELETES_MAX) {

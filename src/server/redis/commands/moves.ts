@@ -5,7 +5,7 @@
  */
 import type { Value } from "../../../core/crdt/redis-value.js";
 import { options } from "../arguments.js";
-import { type Args, type Commands, DECIDES, EDITS, type Plan, READS, REPLACES, type Step } from "../command.js";
+import { type Args, type CommandStep, type Commands, DECIDES, EDITS, type Plan, READS, REPLACES } from "../command.js";
 import type { Draft } from "../draft.js";
 import { OK, Refusal, type Reply, unsupported } from "../reply.js";
 
@@ -21,15 +21,15 @@ function planCopy(from: string, to: string, how: { readonly replaces: boolean; r
     isCopied = false;
     return value === undefined && how.isMove ? NO_SUCH_KEY : 0;
   };
-  const write: Step["work"] = (draft) => {
+  const write: CommandStep["work"] = (draft) => {
     if (value === undefined || from === to || (!how.replaces && draft.value !== undefined)) return 0;
     draft.overwrite(value);
     draft.isNew = isNew;
     isCopied = true;
     return 1;
   };
-  const remove: Step["work"] = (draft) => (isCopied ? draft.edit({ kind: "delete" }) : 0);
-  const steps: Step[] = [
+  const remove: CommandStep["work"] = (draft) => (isCopied ? draft.edit({ kind: "delete" }) : 0);
+  const steps: CommandStep[] = [
     { key: from, use: READS, work: read },
     { key: to, use: how.replaces ? EDITS : DECIDES, work: write },
     ...(how.isMove ? [{ key: from, use: REPLACES, work: remove }] : []),
@@ -62,9 +62,9 @@ function moveMember([from, to, member]: Args): Plan {
     destination.edit({ kind: "put", type: "set", entries: [[member, ""]] });
     return 1;
   };
-  const remove: Step["work"] = (draft) =>
+  const remove: CommandStep["work"] = (draft) =>
     isMoved ? draft.edit({ kind: "remove", type: "set", entries: [[member, undefined]] }) : 0;
-  const steps: Step[] = [
+  const steps: CommandStep[] = [
     { key: from, use: DECIDES, work: open },
     { key: to, use: DECIDES, work: add },
     { key: from, use: DECIDES, work: remove },

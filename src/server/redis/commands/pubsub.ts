@@ -38,7 +38,7 @@ function listen(session: Session, kind: TopicKind, name: string, text: string): 
   const scope = scopeOf(text);
   const onMessage = ({ channel, bytes }: PublishedMessage) => {
     // The token may have been revoked since.
-    if (session.refusalOf("read", scope) !== undefined) return session.client.leave();
+    if (session.roleRefusal("read", scope) !== undefined) return session.client.leave();
     const head = kind === "channel" ? ["message", name] : ["pmessage", name, entryNameOf(channel)];
     session.client.push(push([...head, bytesToMapKey(bytes)]));
   };

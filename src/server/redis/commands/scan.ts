@@ -54,7 +54,7 @@ function bucketsFor(session: Session, pattern: string): string[] {
   const { sharedBucket } = node.keyspace;
   const all = node.keyspace.bucketsWith(db, literalStart(pattern));
   // A token for the buckets that the rules give to a database can scan it, without a role for the shared bucket.
-  const isOnlyRuled = db !== 0 && all.length > 1 && session.refusalOf("read", sharedBucket) !== undefined;
+  const isOnlyRuled = db !== 0 && all.length > 1 && session.roleRefusal("read", sharedBucket) !== undefined;
   return isOnlyRuled ? all.filter((bucket) => bucket !== sharedBucket) : all;
 }
 

@@ -5,6 +5,7 @@ import type { Edit } from "../../../core/crdt/redis-value.js";
 import { expiry, int64, integer, oneOf, options, pairs, TIME_UNITS, type TimeUnit, wrongCount } from "../arguments.js";
 import {
   type Args,
+  type CommandStep,
   type Commands,
   DECIDES,
   EDITS,
@@ -15,7 +16,6 @@ import {
   READS,
   REPLACES,
   reading,
-  type Step,
   type StepWork,
 } from "../command.js";
 import { checkLength, type DeferredReply, type Draft } from "../draft.js";
@@ -94,7 +94,7 @@ function planDeleteIf([key, ...rest]: readonly string[]): Plan {
 function planSetAllIfAbsent(args: Args, name: string): Plan {
   const given = pairs(args, wrongCount(name));
   let maySet = true;
-  const looks = given.map(([key, text], index): Step => {
+  const looks = given.map(([key, text], index): CommandStep => {
     const work: StepWork = (draft) => {
       const wereAbsent = index === 0 || maySet;
       maySet = wereAbsent && draft.value === undefined && text.length <= draft.valueBytesMax;
@@ -104,7 +104,7 @@ function planSetAllIfAbsent(args: Args, name: string): Plan {
     return { key, use: DECIDES, work };
   });
   const writes = given.map(
-    ([key, text]): Step => ({ key, use: DECIDES, work: (draft) => (maySet ? set(draft, text) : 0) }),
+    ([key, text]): CommandStep => ({ key, use: DECIDES, work: (draft) => (maySet ? set(draft, text) : 0) }),
   );
   return { steps: [...looks, ...writes], isAtomic: true, join: () => Number(maySet) };
 }

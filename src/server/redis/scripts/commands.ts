@@ -6,12 +6,12 @@ import { integer, wrongCount } from "../arguments.js";
 import {
   type Args,
   type Command,
+  type CommandStep,
   DECIDES,
   type KeyUse,
   NewPlan,
   type Plan,
   READS,
-  type Step,
   type VaryingCommand,
 } from "../command.js";
 import type { Draft } from "../draft.js";
@@ -92,7 +92,7 @@ function planOf(session: Session, invocation: Invocation, derived: readonly (rea
         throw failure;
       });
   };
-  const stepOf = (key: string): Step => {
+  const stepOf = (key: string): CommandStep => {
     const isLast = key === keys.at(-1);
     const prepare = async (draft: Draft): Promise<void> => {
       drafts.set(key, draft);

@@ -5,7 +5,14 @@ import { TRANSACTION_KEYS_MAX } from "../../../core/agreement/transactions/trans
 import type { Value } from "../../../core/crdt/redis-value.js";
 import { integer } from "../arguments.js";
 import { TOO_LARGE } from "../atomic-changes.js";
-import { type Args, type Command, joinReplies, type Step, type VaryingCommand, withReplyLimit } from "../command.js";
+import {
+  type Args,
+  type Command,
+  type CommandStep,
+  joinReplies,
+  type VaryingCommand,
+  withReplyLimit,
+} from "../command.js";
 import { checkMessage } from "../commands/pubsub.js";
 import { commandOf } from "../commands/table.js";
 import { Draft } from "../draft.js";
@@ -163,7 +170,7 @@ export class ScriptRun implements ScriptHost {
     return key;
   }
 
-  private runStep({ key: name, work }: Step): Reply {
+  private runStep({ key: name, work }: CommandStep): Reply {
     const key = this.keys.get(name) ?? this.addLacking(name);
     // Each command gets a new draft, because a draft keeps all its edits.
     const draft = new Draft(key.value, key.nowMs, this.request.valueBytesMax, false);
