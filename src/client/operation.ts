@@ -282,7 +282,8 @@ class Operation {
     this.isUnknown ||= failure.mayHaveApplied;
     // Nodes of earlier releases refuse a repeated write. The caller then gets the error of the attempt before.
     const isTooOld = this.wasMarked && failure.status === 400;
-    if (!isTooOld) this.lastError = errorOfAttempt({ ...failure, mayHaveApplied: this.isUnknown });
+    if (!isTooOld || this.lastError === undefined)
+      this.lastError = errorOfAttempt({ ...failure, mayHaveApplied: this.isUnknown });
     endpoint.rest(world.nowMs(), restMsAfter(failure, limits));
     learner.refreshSoon();
     if (failure.limits !== undefined) nodeLimits.observe(failure.limits);

@@ -1,5 +1,6 @@
 /** Retries of writes that count once: the error says whether any of the attempts may have been applied, not only the last. */
 import assert from "node:assert/strict";
+import type { ServerResponse } from "node:http";
 import { afterEach, beforeEach, test } from "node:test";
 import type { MurmurClient, MurmurError } from "../../src/client/client.js";
 import { eventually } from "../eventually.js";
@@ -86,6 +87,28 @@ test("a put or delete of a register is repeated, and each attempt says when the 
   deeds = [breaks, (_asked, response) => problem(response, 400, "bad-request")];
   await assert.rejects(users.put("k", 1), { name: "ConnectionError", mayHaveApplied: true });
 });
+
+test(
+  "a put that a slow node and a second one both refuse as bad rejects with that refusal",
+  OVER_HTTP,
+  async (context) => {
+    const two = await FakeCluster.start(2);
+    two.clockMs = Date.now();
+    const client = world.client({ nodes: two.urls, limits: { attemptsMax: 2 } });
+    context.after(() => client.close().then(() => two.stop()));
+    await client.bucket("b").get("k");
+    await eventually(() => two.lookedAt >= 2);
+    await client.bucket("b").get("k");
+    const held: ServerResponse[] = [];
+    for (const node of two.nodes) node.instead = (_asked, response) => held.push(response) > 0;
+    const refused = assert.rejects(client.bucket("b").put("k", 1), { name: "BadRequestError", mayHaveApplied: false });
+    await eventually(() => held.length === 1);
+    world.pass(1000);
+    await eventually(() => held.length === 2);
+    for (const response of held) problem(response, 400, "bad-request");
+    await refused;
+  },
+);
 
 test("a batch is repeated if each of its writes has an idempotency key or a stamp", async () => {
   const stamp = 1_700_000_000_000_000;
