@@ -22,6 +22,8 @@ interface JoiningParts {
   readonly peerSettings: PeerSettings;
   /** The layout that this node has computed from its cluster file. */
   readonly layout: Layout;
+  /** Whether the node has started before, and has then met a member with the log. */
+  readonly isRejoin?: boolean;
   hasTriedAll(): boolean;
   isCancelled(): boolean;
 }
@@ -36,7 +38,8 @@ const FIRST_TIMEOUT_MS = 250;
  */
 export function askForState(parts: JoiningParts, onDone: (hasAsked: boolean) => void): void {
   const { world, limits, peerSettings } = parts;
-  const untilMs = world.clock.nowMs() + limits.startSettleMs;
+  // Where handshakes are slow, the same short wait would make the node guess its layout wrongly each time.
+  const untilMs = world.clock.nowMs() + limits.startSettleMs + (parts.isRejoin ? limits.handshakeDeadlineMs : 0);
   const check = () => {
     if (parts.isCancelled()) return;
     const mayWait = !parts.hasTriedAll() && world.clock.nowMs() < untilMs;

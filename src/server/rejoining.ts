@@ -10,13 +10,20 @@ import type { RunningNode, StartOutcome } from "./start.js";
 export const MUST_REJOIN = "the cluster has another layout than this empty node has assumed";
 const REJOINS_MAX = 3;
 
-/** Starts a node once. The node may fail with `MUST_REJOIN` only if `mayRejoin` is true. */
-type Start = (mayRejoin: boolean, onOutcome: (outcome: StartOutcome) => void) => void;
+export interface Rejoining {
+  /** Whether the node may fail with `MUST_REJOIN`. */
+  readonly mayRejoin: boolean;
+  /** Whether an earlier start has failed so. The node then knows that the cluster is not new. */
+  readonly isRejoin: boolean;
+}
+
+/** Starts a node once. */
+type Start = (rejoining: Rejoining, onOutcome: (outcome: StartOutcome) => void) => void;
 
 export function startRejoining(start: Start, onOutcome: (outcome: StartOutcome) => void): void {
   let rejoins = 0;
   const attempt = (onEnd: (outcome: StartOutcome) => void) =>
-    start(rejoins++ < REJOINS_MAX, (outcome) =>
+    start({ isRejoin: rejoins > 0, mayRejoin: rejoins++ < REJOINS_MAX }, (outcome) =>
       !outcome.ok && outcome.message === MUST_REJOIN ? attempt(onEnd) : onEnd(outcome),
     );
   attempt((outcome) => onOutcome(outcome.ok ? { ok: true, running: handleOf(outcome.running, attempt) } : outcome));

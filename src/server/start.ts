@@ -37,7 +37,7 @@ import { loadWebFiles } from "./http/web-files.js";
 import { askForState } from "./joining.js";
 import { Mergers } from "./merge-function/runner.js";
 import { redisProtocol } from "./redis/redis.js";
-import { MUST_REJOIN, startRejoining } from "./rejoining.js";
+import { MUST_REJOIN, type Rejoining, startRejoining } from "./rejoining.js";
 import { noteRemoval, removalText } from "./removal.js";
 import { type Host, type NodeReports, reportsOf } from "./status.js";
 import { StorageOpenError } from "./storage/errors.js";
@@ -126,7 +126,7 @@ export const VERSION: string = JSON.parse(
 
 /** Starts one node. `onOutcome` comes once; the message of a failure is a sentence with a remedy. */
 export function startNode(options: StartOptions, onOutcome: (outcome: StartOutcome) => void): void {
-  startRejoining((mayRejoin, onEnd) => new Starting(options, mayRejoin, onEnd).begin(), onOutcome);
+  startRejoining((rejoining, onEnd) => new Starting(options, rejoining, onEnd).begin(), onOutcome);
 }
 
 class Starting {
@@ -157,7 +157,7 @@ class Starting {
 
   constructor(
     private readonly options: StartOptions,
-    private readonly mayRejoin: boolean,
+    private readonly rejoining: Rejoining,
     private readonly onOutcome: (outcome: StartOutcome) => void,
   ) {
     this.clock = new RealClock(options.wallOffsetMs ?? 0);
@@ -305,7 +305,7 @@ class Starting {
 
   private ask(node: NodeConfig, layout: Layout, peerSettings: PeerSettings, common: CommonAbilities): void {
     const transport = this.transport as TcpTransport;
-    const parts = { world: this.worldWith(transport), limits: this.limits, peerSettings, layout };
+    const parts = { ...this.rejoining, world: this.worldWith(transport), limits: this.limits, peerSettings, layout };
     askForState({ ...parts, hasTriedAll: () => transport.hasTriedAll, isCancelled: () => this.isOver }, (hasAsked) => {
       if (this.isOver) return;
       this.announce(peerSettings, node, undefined);
@@ -399,7 +399,7 @@ class Starting {
   private onOtherLayout(): void {
     if (this.serving === undefined) return;
     const isEmpty = this.serving.clusterLog?.state === undefined && !holdsRows(this.storage as SqliteStorage);
-    if (this.mayRejoin && isEmpty) this.clock.after(0, () => this.onFatal(MUST_REJOIN));
+    if (this.rejoining.mayRejoin && isEmpty) this.clock.after(0, () => this.onFatal(MUST_REJOIN));
   }
 
   /**

@@ -73,3 +73,11 @@ test("a test cluster adds, replaces and removes nodes, gets more copies, and gai
   await cluster.remove("far");
   await readsAll("n4", "ALL");
 });
+
+test("a new node joins although its handshakes take longer than it waits for them at its start", async (context) => {
+  const cluster = await startCluster({ nodes: 2, partitions: 4, limits: { startSettleMs: 0 } });
+  context.after(() => cluster.stop());
+  // The creation of a bucket shows that the cluster log has begun.
+  await eventually(async () => (await murmur(["bucket", "create", "users", "--config", cluster.file])).code === 0);
+  assert.equal((await cluster.add()).state, "running");
+});
