@@ -2,12 +2,12 @@
  * The cluster of a torture run: real processes, SQLite on disk, and a proxy between each pair of nodes. Each node has
  * its own configuration, in which the addresses of its peers are those of its proxies.
  */
-import { appendFileSync, existsSync, mkdtempSync, renameSync, rmSync } from "node:fs";
+import { appendFileSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterConfig, Durability } from "../../../src/core/config/cluster.js";
-import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
+import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js";
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../../src/core/ring/ring.js";
 import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
@@ -23,6 +23,12 @@ export interface ClusterShape {
   readonly nodes: number;
   readonly replication: number;
   readonly durability: Durability;
+  /** How many more nodes have ports and proxies, so that they can join later. */
+  readonly spares?: number;
+  /** Whether requests need a token. */
+  readonly hasTokens?: boolean;
+  /** Limits beside those of all torture runs. */
+  readonly limits?: Partial<Limits>;
 }
 
 /** The bucket of registers. */
@@ -44,12 +50,19 @@ export const CLOCK_SKEW_MS_MAX = 2000;
  * times `clockSkewMsMax`.
  */
 const LIMITS = { dialRetryMsMax: 300, syncIntervalMs: 1000, settleMs: 500, clockSkewMsMax: CLOCK_SKEW_MS_MAX };
+/** Failures are detected as in production, and not as in other test clusters. */
+const { pingIntervalMs, peerSilenceMsMax } = DEFAULT_LIMITS;
 
 export class TorturedCluster {
-  readonly ids: readonly string[];
+  /** The nodes of the cluster file. After a change, call `writeFile`. */
+  ids: readonly string[];
+  /** All nodes, with the spares. */
   readonly members: ReadonlyMap<string, Member>;
   readonly violations: string[] = [];
+  /** The first layout. */
   readonly layout: Layout;
+  /** The cluster file as it was first written, with the spares. */
+  private readonly firstFile: { readonly nodes: readonly { readonly id: string }[] };
 
   private constructor(
     /** For the log and other evidence. */
@@ -59,31 +72,49 @@ export class TorturedCluster {
     private readonly nodes: readonly TestNode[],
     readonly network: Network,
   ) {
+    this.ids = network.ids.slice(0, shape.nodes);
+    this.firstFile = JSON.parse(readFileSync(cluster.file, "utf8"));
+    this.writeFile({});
     const config = loadClusterFile(cluster.file) as ClusterConfig;
     const layout = computeLayout(undefined, layoutSpecOf(config));
     if (isRefusal(layout)) throw new Error(layout.refusal);
     this.layout = layout;
-    this.ids = network.ids;
-    const configOf = (self: string): ClusterConfig => ({
-      ...config,
-      nodes: config.nodes.map((node) => (node.id === self ? node : { ...node, peer: network.dialPort(self, node.id) })),
-    });
     const onCrash = (how: string) => this.violations.push(how);
-    this.members = new Map(nodes.map((node) => [node.id, new Member(node, configOf(node.id), onCrash)]));
+    const memberOf = (node: TestNode) =>
+      new Member(node, cluster.file, (peer) => network.dialPort(node.id, peer), onCrash);
+    this.members = new Map(nodes.map((node) => [node.id, memberOf(node)]));
   }
 
   static async create(shape: ClusterShape): Promise<TorturedCluster> {
     const folder = mkdtempSync(join(tmpdir(), "murmur-torture-"));
+    const { spares = 0, hasTokens = false, ...settings } = shape;
     const { cluster, nodes } = await createCluster({
-      ...shape,
+      ...settings,
+      nodes: shape.nodes + spares,
+      tokens: hasTokens ? { torture: ["admin", "read", "write"] } : undefined,
       partitions: PARTITIONS,
-      limits: { ...DEFAULT_LIMITS, ...LIMITS },
+      limits: { pingIntervalMs, peerSilenceMsMax, ...LIMITS, ...shape.limits },
       buckets: BUCKETS,
       deadlineMs: DEADLINE_MS,
       log: (line) => appendFileSync(join(folder, "nodes.log"), `${line}\n`),
     });
     const network = await Network.create(new Map(nodes.map(({ id, peerPort }) => [id, peerPort])));
     return new TorturedCluster(folder, shape, cluster, nodes, network);
+  }
+
+  get file(): string {
+    return this.cluster.file;
+  }
+
+  /** A token with all roles, if the cluster has tokens. */
+  get token(): string | undefined {
+    return this.cluster.tokens.torture;
+  }
+
+  /** Writes the cluster file with the nodes of `ids`, and with these settings in place of the first ones. */
+  writeFile(settings: object): void {
+    const nodes = this.firstFile.nodes.filter(({ id }) => this.ids.includes(id));
+    writeFileSync(this.file, `${JSON.stringify({ ...this.firstFile, ...settings, nodes }, undefined, 2)}\n`);
   }
 
   member(id: string): Member {
@@ -115,7 +146,8 @@ export class TorturedCluster {
   async whole(deadlineMs: number): Promise<string | undefined> {
     const untilMs = performance.now() + deadlineMs;
     for (;;) {
-      const views = await Promise.all(this.nodes.map(async (node) => [node.id, await node.look()] as const));
+      const nodes = this.nodes.filter(({ id }) => this.ids.includes(id));
+      const views = await Promise.all(nodes.map(async (node) => [node.id, await node.look()] as const));
       const [reason] = lackingViews(new Map(views), () => true, true);
       if (reason === undefined || this.violations.length > 0) return undefined;
       if (performance.now() > untilMs) return `${reason} after ${deadlineMs} ms`;
@@ -123,11 +155,12 @@ export class TorturedCluster {
     }
   }
 
-  /** `keepsFolder`: the log stays, and the data of the nodes are put beside it. */
+  /** `keepsFolder`: the log stays, and the cluster file and the data of the nodes are put beside it. */
   async close(keepsFolder: boolean): Promise<void> {
     await Promise.all([...this.members.values()].map((member) => member.kill()));
     await this.network.close();
     for (const { id, folder } of this.nodes) if (existsSync(folder)) renameSync(folder, join(this.folder, id));
+    renameSync(this.file, join(this.folder, "cluster.yaml"));
     await this.cluster.stop();
     if (!keepsFolder) rmSync(this.folder, { recursive: true, force: true });
   }

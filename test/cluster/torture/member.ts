@@ -6,9 +6,17 @@ import { cpSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
+import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import type { TestNode } from "../../../src/testing/test-node.js";
 
-const PROCESS_FILE = fileURLToPath(new URL("./node-process.js", import.meta.url));
+const NOTE_SYNCS = fileURLToPath(new URL("./note-syncs.js", import.meta.url));
+
+/** What a node needs to run an earlier release. */
+export interface EarlierRelease {
+  readonly version: string;
+  readonly processFile: string;
+  readonly loadClusterFile: typeof loadClusterFile;
+}
 
 export class Member {
   readonly id: string;
@@ -18,6 +26,8 @@ export class Member {
   readonly noteFile: string;
   /** Used from the next start on. */
   wallOffsetMs = 0;
+  /** Used from the next start on; undefined: this release. */
+  earlierRelease: EarlierRelease | undefined;
   private readonly copyDir: string;
   private boots = 1;
   /** Of the present process; "ending" from the moment at which its end is expected. */
@@ -26,15 +36,18 @@ export class Member {
 
   constructor(
     private readonly node: TestNode,
-    private readonly config: ClusterConfig,
+    /** The cluster file, which the node reads at each start. */
+    private readonly file: string,
+    /** The port on which this node reaches another. */
+    private readonly dialPort: (peer: string) => number,
     /** Called when the process ended by itself. */
     private readonly onCrash: (how: string) => void,
   ) {
     this.id = node.id;
     this.url = node.url;
     this.dataDir = node.folder;
-    this.noteFile = join(dirname(config.data), `${node.id}.synced`);
-    this.copyDir = join(dirname(config.data), `${node.id}.copy`);
+    this.noteFile = join(dirname(file), `${node.id}.synced`);
+    this.copyDir = join(dirname(file), `${node.id}.copy`);
   }
 
   get isUp(): boolean {
@@ -93,14 +106,22 @@ export class Member {
     this.boots++;
   }
 
+  /** The settings of the cluster file, with the ports of this node's proxies in place of those of its peers. */
+  private readConfig(): ClusterConfig {
+    const config = (this.earlierRelease?.loadClusterFile ?? loadClusterFile)(this.file);
+    if (Array.isArray(config)) throw new Error(`the cluster file has mistakes: ${JSON.stringify(config)}`);
+    const nodes = config.nodes.map((node) => (node.id === this.id ? node : { ...node, peer: this.dialPort(node.id) }));
+    return { ...config, nodes };
+  }
+
   private async launch(): Promise<string | undefined> {
-    const { node, config, wallOffsetMs } = this;
+    const { node, wallOffsetMs, earlierRelease } = this;
     const run: Member["run"] = { phase: "starting" };
     this.run = run;
     node.launch = {
-      processFile: PROCESS_FILE,
-      argv: [this.noteFile],
-      config,
+      ...(earlierRelease && { processFile: earlierRelease.processFile, version: earlierRelease.version }),
+      env: { NODE_OPTIONS: `--require=${JSON.stringify(NOTE_SYNCS)}`, MURMUR_SYNC_NOTE: this.noteFile },
+      config: this.readConfig(),
       wallOffsetMs,
       bootId: `boot ${this.boots}`,
     };

@@ -1,6 +1,6 @@
 /**
  * `npm run torture -- --minutes 2 [--seed S] [--nodes 5] [--json FILE] [--markdown FILE]`, or for one store alone
- * `npm run torture -- --cuts 500 --flips 1000 [--seed S] [--format 1]`.
+ * `npm run torture -- --cuts 500 --flips 1000 [--seed S] [--format 1]`. product/run.ts has `npm run torture -- product`.
  */
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
@@ -9,6 +9,11 @@ import { markdownOf, ruleOfThree, textOf } from "./report.js";
 import { cutStore } from "./store-cuts.js";
 import { rotStore } from "./store-rot.js";
 import { torture } from "./torture.js";
+
+if (process.argv[2] === "product") {
+  const { runProduct } = await import("./product/run.js");
+  process.exit(await runProduct(process.argv.slice(3)));
+}
 
 const { values } = parseArgs({
   options: {

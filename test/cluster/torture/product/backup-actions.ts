@@ -1,0 +1,123 @@
+/** Backups, and the two ways back of docs/backup.md: the restore of the cluster, and the import of one bucket's export. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { happens } from "../../../../src/util/seeded-random.js";
+import { afterDrop, orderDrop } from "./bucket-actions.js";
+import { type Bucket, kindOf, msOf, type Settings, ttlOf } from "./buckets.js";
+import { restart } from "./cluster-actions.js";
+import type { Drawn } from "./coverage.js";
+import { entriesOf, itemsOfExport } from "./entries.js";
+import { type Entries, effectsOf, nowMs, type Period, WHOLE_BUCKET } from "./model.js";
+import type { Operator } from "./operator.js";
+import { optionsOf } from "./requests.js";
+import { TABLE } from "./script.js";
+import { expectSettings, expectTokens } from "./settings-check.js";
+import { type Backup, Violation } from "./site.js";
+import * as table from "./table-actions.js";
+
+interface Export {
+  readonly file: string;
+  readonly entries: Entries;
+  /** What the command has printed, with the commands that give the bucket its settings. */
+  readonly advice: string;
+}
+
+/** Backs up all nodes, and checks the export of each bucket against the model of that time. */
+export async function backUp(operator: Operator): Promise<Backup> {
+  const { site } = operator;
+  const folder = join(site.cluster.folder, "backups");
+  const period = (await operator.order([
+    async (doors) => {
+      const beganMs = nowMs();
+      await doors.command("backup", [folder]);
+      return { beganMs, endedMs: nowMs() };
+    },
+  ])) as Period;
+  const buckets = [...site.buckets.values()];
+  const settings = new Map(buckets.map((bucket) => [bucket.name, bucket.settings]));
+  site.backup = { folder, period, settings, tokens: [...site.tokens.keys()] };
+  for (const bucket of buckets) if (!bucket.settings.isDropped) await exportOf(operator, bucket, folder, period);
+  return site.backup;
+}
+
+/** Sets the cluster back to the last backup, with the cluster file of that time. */
+export async function restore(operator: Operator): Promise<void> {
+  const { site, random } = operator;
+  const { folder, period, settings, tokens } = site.backup ?? (await backUp(operator));
+  const buckets = [...site.buckets.values()];
+  await operator.workloads.without([...site.buckets.keys()], async () => {
+    const whileStopped = async () => {
+      for (const bucket of buckets) {
+        bucket.settings = settings.get(bucket.name) as Settings;
+        bucket.model.rewind(period);
+        bucket.model.beginTtl(msOf(ttlOf(bucket.settings)))();
+      }
+      for (const [name, { isRevoked }] of site.tokens)
+        if (!isRevoked && !tokens.includes(name)) site.tokens.delete(name);
+      site.writeFile();
+      await site.anyDoors(random).command("restore", [folder, "--replace"]);
+    };
+    await operator.acting(() => restart(site, site.cluster.ids, whileStopped));
+    for (const bucket of buckets) await expectSettings(site, bucket);
+  });
+  await expectTokens(site);
+}
+
+/** Exports the bucket, from the cluster or from a new backup, drops it, and brings it back. */
+export function reimport(operator: Operator): Promise<void> {
+  const { bucket, random } = operator;
+  return operator.workloads.without([bucket.name], async () => {
+    await bringBack(operator, happens(random, 0.5) ? await backUp(operator) : undefined);
+  });
+}
+
+/** Nobody may write the bucket meanwhile. It must come back with the same settings, values and expiry. */
+export async function bringBack(operator: Operator, backup: Backup | undefined): Promise<void> {
+  const { site, bucket, random } = operator;
+  const { name, model, settings } = bucket;
+  const { file, entries, advice } = await exportOf(operator, bucket, backup?.folder);
+  const isTable = name === TABLE;
+  const created = settings.declared
+    ? undefined
+    : (settings.created ?? { kind: kindOf(settings), hasFeed: false, hasIndex: false });
+  const restored = isTable ? settings : { ...settings, created };
+  // An import that has failed may have added to counters, so the next attempt begins with the drop again.
+  await site.insist("import", async () => {
+    await (isTable ? table.drop(operator) : operator.change(afterDrop(settings), () => orderDrop(operator)));
+    await operator.change(restored, () => follow(operator, advice));
+    const words = [file, isTable ? "--table" : "--bucket", name];
+    const send = () => operator.acting(() => site.anyDoors(random).command("import", words));
+    if (entries.size > 0) await model.write(effectsOf(entries, nowMs()), send);
+  });
+}
+
+/** Exports from the cluster, or from this folder of backups. The result must fit the model of `period`, or the present one. */
+async function exportOf(
+  operator: Operator,
+  { name, model }: Bucket,
+  folder?: string,
+  period?: Period,
+): Promise<Export> {
+  const { site, random } = operator;
+  const file = join(site.cluster.folder, `export-${site.nextId()}-${name}.ndjson`);
+  const words = [name, "--output", file, ...optionsOf({ "from-backup": folder })];
+  const beganMs = nowMs();
+  const { stderr: advice } = await site.insist("export", () => site.anyDoors(random).command("export", words));
+  const entries = entriesOf(itemsOfExport(readFileSync(file, "utf8")));
+  const fault = model.faultOf(entries, period ?? { beganMs, endedMs: nowMs() }, WHOLE_BUCKET);
+  if (fault !== undefined) throw new Violation(`${folder === undefined ? "export" : "backup"}: in ${name}, ${fault}`);
+  return { file, entries, advice };
+}
+
+/** Runs the commands that an export has printed, at any node. */
+async function follow(operator: Operator, advice: string): Promise<void> {
+  operator.say(advice.trim());
+  for (const [, command, words] of advice.matchAll(/^murmur (\w+ \w+) (.*?)(?: --node \S+)?$/gm)) {
+    await operator.order([(doors) => doors.command(command as Drawn<"command">, (words as string).split(" "))]);
+  }
+  for (const [, command, json] of advice.matchAll(/^aws dynamodb (\S+) .* '(.*)'$/gm)) {
+    const input = JSON.parse(json as string);
+    if (command === "create-table") await table.orderCreation(operator, input);
+    else await operator.order([(doors) => doors.dynamodb("UpdateTimeToLive", input)], { endsWith: /already/ });
+  }
+}

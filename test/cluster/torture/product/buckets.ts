@@ -1,0 +1,111 @@
+/** What an operator may expect of the settings of a bucket, from what the cluster file and the commands have said. */
+import { happens, pick, type Random } from "../../../../src/util/seeded-random.js";
+import { parseDurationMs } from "../../../../src/util/text.js";
+import type { Shape } from "./entries.js";
+import { type Model, NEVER } from "./model.js";
+
+interface Traits {
+  readonly settings: { readonly type: string; readonly writes?: "agreed" };
+  /** What its keys hold when they are written over HTTP, and by Redis' clients. */
+  readonly shape?: Shape;
+  readonly redisShapes?: readonly Shape[];
+}
+
+const COLLECTIONS = ["register", "register", "counter", "set", "map"] as const;
+const KINDS = {
+  register: { settings: { type: "register" }, shape: "register", redisShapes: ["register"] },
+  agreed: { settings: { type: "register", writes: "agreed" }, shape: "register", redisShapes: COLLECTIONS },
+  row: { settings: { type: "row" }, shape: "row" },
+  "agreed row": { settings: { type: "row", writes: "agreed" }, shape: "row" },
+  siblings: { settings: { type: "siblings" }, shape: "register" },
+  counter: { settings: { type: "counter" }, shape: "counter" },
+  set: { settings: { type: "set" }, shape: "set" },
+  map: { settings: { type: "map" }, shape: "map" },
+  redis: { settings: { type: "redis" }, redisShapes: COLLECTIONS },
+} as const satisfies Record<string, Traits>;
+export type BucketKind = keyof typeof KINDS;
+
+export const INDEX = "byTag";
+/** They differ by more than any clock is off, so an expiry tells which of them a value has got. */
+export const TTLS = ["1h", "5h", "30h"];
+
+/** An entry of the cluster file, or the settings of a creation. */
+export interface Declaration {
+  readonly kind: BucketKind;
+  readonly ttl?: string | undefined;
+  readonly hasFeed: boolean;
+  readonly hasIndex: boolean;
+}
+
+/** The settings by their origin. A bucket that is neither declared, nor created, nor dropped has the defaults. */
+export interface Settings {
+  readonly declared?: Declaration | undefined;
+  readonly created?: Declaration | undefined;
+  readonly isDropped?: boolean;
+  readonly overrides?: { readonly ttl?: string; readonly hedge?: string };
+  readonly hasFeed?: boolean;
+  readonly hasIndex?: boolean;
+  /** Only a table has these two. */
+  readonly hasTimeToLive?: boolean;
+  readonly hasTag?: boolean;
+}
+
+export interface Bucket {
+  readonly name: string;
+  readonly model: Model;
+  settings: Settings;
+}
+
+export function kindOf({ declared, created }: Settings): BucketKind {
+  return (declared ?? created)?.kind ?? "register";
+}
+
+export function traitsOf(kind: BucketKind): Traits {
+  return KINDS[kind];
+}
+
+/** Whether a bucket of this kind can have a ttl and an index. */
+export function hasValues(kind: BucketKind): boolean {
+  const { shape } = traitsOf(kind);
+  return shape === "register" || shape === "row";
+}
+
+export function ttlOf({ overrides, declared, created }: Settings): string {
+  return overrides?.ttl ?? (declared ?? created)?.ttl ?? "none";
+}
+
+export function msOf(ttl: string): number {
+  return ttl === "none" ? NEVER : (parseDurationMs(ttl) as number);
+}
+
+/** The settings of a bucket that has just been declared or created, or has been dropped while it is declared. */
+export function newSettings(origin: "declared" | "created", declaration: Declaration): Settings {
+  return { [origin]: declaration, hasFeed: declaration.hasFeed, hasIndex: declaration.hasIndex };
+}
+
+export function drawKind(random: Random, but?: BucketKind): BucketKind {
+  const kinds = Object.keys(KINDS) as BucketKind[];
+  return pick(
+    random,
+    kinds.filter((kind) => kind !== but),
+  );
+}
+
+export function drawDeclaration(random: Random, kind = drawKind(random)): Declaration {
+  const ttl = hasValues(kind) && happens(random, 0.4) ? pick(random, TTLS) : undefined;
+  return { kind, ttl, hasFeed: happens(random, 0.5), hasIndex: hasValues(kind) && happens(random, 0.5) };
+}
+
+/** A declaration in the words of the cluster file, which the client's `createBucket` takes too. */
+export function entryOf({ kind, ttl, hasFeed, hasIndex }: Declaration) {
+  const features = { ...(hasFeed && { feed: true }), ...(hasIndex && { indexes: { [INDEX]: ["tag"] } }) };
+  return { ...traitsOf(kind).settings, ...(ttl !== undefined && { ttl }), ...features };
+}
+
+/** The part of the cluster file that is about buckets. A rule of Redis must not name a declared bucket of another type. */
+export function fileSettingsOf(buckets: readonly Bucket[]): object {
+  const entries = buckets.flatMap(({ name, settings: { declared } }) => (declared ? [[name, entryOf(declared)]] : []));
+  const fitting = buckets.filter(({ settings: { declared } }) => !declared || traitsOf(declared.kind).redisShapes);
+  const rules = fitting.map(({ name }) => ({ keys: `${name}:*`, bucket: name }));
+  return { buckets: Object.fromEntries(entries), redis: { rules } };
+}

@@ -1,0 +1,24 @@
+/** The last release, with which one node of some episodes begins, and the faults that it is known to have. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type * as clusterFile from "../../../../src/server/cluster-file/cluster-file.js";
+import { fileOf, moduleOf, packageOf, RELEASES, type Release } from "../../upgrade/releases.js";
+import type { EarlierRelease } from "../member.js";
+
+export const LAST_RELEASE = RELEASES.at(-1) as Release;
+
+/**
+ * The faults of 0.4.0, each with what an episode leaves out while such a node runs. docs/upgrading.md tells operators the
+ * same. Empty this table when another release becomes the last.
+ */
+export const KNOWN_FAULTS = {
+  drops: "a drop or a creation can end a node of 0.4.0, or keep it from starting, so steps that make one are skipped",
+  "late requests": "0.4.0 does what a caller has given up, so an abandoned order arrives before its step ends",
+} as const;
+export type KnownFault = keyof typeof KNOWN_FAULTS;
+
+export async function lastRelease(): Promise<EarlierRelease> {
+  const { version } = JSON.parse(readFileSync(join(packageOf(LAST_RELEASE), "package.json"), "utf8"));
+  const { loadClusterFile } = await moduleOf<typeof clusterFile>(LAST_RELEASE, "cluster-file.js");
+  return { version, loadClusterFile, processFile: fileOf(LAST_RELEASE, "node-process.js") };
+}

@@ -1,0 +1,170 @@
+/**
+ * What a user may rely on in one bucket, with reads and writes at QUORUM.
+ *
+ * A *slot* is whatever holds one value: a register, a cell, a field, an element, or one bit of a counter (see entries.ts).
+ * Its name ends with a slash, and a delete covers all slots whose names begin with its scope. So the delete of a key, the
+ * clear of a row and the drop of the bucket are writes like any other, and generations need no rule of their own.
+ *
+ * - An acknowledged write rules out those that had ended before it began.
+ * - A refused write changes nothing.
+ * - A write with an unknown outcome never ends, because it may arrive late.
+ */
+import { MurmurError } from "../../../../src/client/client.js";
+
+export const NEVER = Number.POSITIVE_INFINITY;
+/** The scope of all slots. */
+export const WHOLE_BUCKET = "";
+
+export interface Entry {
+  readonly value: number;
+  /** `NEVER` if the value does not expire; undefined if the answer does not tell. */
+  readonly expiresAtMs?: number | undefined;
+}
+
+/** What a read has found, by slot. */
+export type Entries = ReadonlyMap<string, Entry>;
+
+export interface Effect {
+  readonly scope: string;
+  /** A delete has none. */
+  readonly value?: number;
+  /** Without one, the ttl of the bucket applies. `any` is for the parts of a key, which expire with the whole. */
+  readonly ttlMs?: number | "any" | undefined;
+}
+
+export interface Period {
+  readonly beganMs: number;
+  endedMs: number;
+}
+
+interface Write extends Effect, Period {
+  isAcknowledged: boolean;
+}
+
+const EMPTY: Write = { scope: WHOLE_BUCKET, beganMs: -NEVER, endedMs: -NEVER, isAcknowledged: true };
+
+/** The time of day, without the jumps of a clock that is set. */
+export function nowMs(): number {
+  return performance.timeOrigin + performance.now();
+}
+
+export class Model {
+  private writes: Write[] = [EMPTY];
+  private readonly written = new Set<string>();
+  /** The periods in which a node may have given each ttl to new values. They overlap while the ttl changes. */
+  private readonly ttls: (Period & { readonly ttlMs: number })[] = [];
+
+  constructor(
+    /** How far the nodes' clocks may be off. */
+    readonly slackMs: number,
+    private readonly now: () => number = nowMs,
+  ) {}
+
+  /** All keys that may ever have had a value. */
+  keys(): string[] {
+    return [...this.written];
+  }
+
+  /** Notes what `send` does, and passes on its error. */
+  async write(effects: readonly Effect[], send: () => Promise<unknown>): Promise<void> {
+    const writes = effects.map((effect) => ({ ...effect, beganMs: this.now(), endedMs: NEVER, isAcknowledged: false }));
+    this.writes.push(...writes);
+    for (const { scope, value } of effects) if (value !== undefined) this.written.add(scope.split("/")[0] as string);
+    try {
+      await send();
+      for (const write of writes) Object.assign(write, { endedMs: this.now(), isAcknowledged: true });
+    } catch (error) {
+      const isRefused = error instanceof MurmurError && !error.mayHaveApplied;
+      if (isRefused) this.writes = this.writes.filter((write) => !writes.includes(write));
+      throw error;
+    }
+  }
+
+  /** From now on new values may get this ttl. Call the result when no node gives them an earlier one any more. */
+  beginTtl(ttlMs: number): () => void {
+    const earlier = this.ttls.filter(({ endedMs }) => endedMs === NEVER);
+    this.ttls.push({ ttlMs, beganMs: this.now(), endedMs: NEVER });
+    return () => {
+      for (const period of earlier) period.endedMs = Math.min(period.endedMs, this.now());
+    };
+  }
+
+  /** Goes back to a backup that was made in this period. It may or may not have the writes that were under way. */
+  rewind({ beganMs, endedMs }: Period): void {
+    this.writes = this.writes.filter((write) => write.beganMs <= endedMs);
+    for (const write of this.writes) if (write.endedMs >= beganMs) write.isAcknowledged = false;
+  }
+
+  /** Takes a read of the whole bucket as the truth. Only writes with an unknown outcome may still change it. */
+  settle(found: Entries, read: Period): void {
+    const unknown = this.writes.filter(({ endedMs }) => endedMs === NEVER);
+    const settled = effectsOf(found, read.beganMs).map((effect) => ({ ...effect, ...read, isAcknowledged: true }));
+    this.writes = [EMPTY, ...unknown, ...settled];
+  }
+
+  /**
+   * Why a read in this period cannot have found these entries; undefined if it can. The read covers the slots of `scope`.
+   * Without one it may miss any, as the query of an index does.
+   */
+  faultOf(found: Entries, read: Period, scope?: string): string | undefined {
+    const isRead = (write: Write) => scope !== undefined && write.value !== undefined && write.scope.startsWith(scope);
+    for (const slot of new Set([...found.keys(), ...this.writes.filter(isRead).map((write) => write.scope)])) {
+      const entry = found.get(slot);
+      const possible = this.possibleIn(slot, read);
+      if (possible.some((write) => this.explains(write, entry, read))) continue;
+      const shown = possible.map((write) => this.show(write, read)).join("; ");
+      return `${slot} has ${showEntry(entry, read.beganMs)}, but may only have: ${shown}`;
+    }
+    return undefined;
+  }
+
+  private possibleIn(slot: string, read: Period): Write[] {
+    const covers = ({ scope, value }: Write) => (value === undefined ? slot.startsWith(scope) : slot === scope);
+    const writes = this.writes.filter((write) => covers(write) && write.beganMs <= read.endedMs);
+    const seen = writes.filter(({ isAcknowledged, endedMs }) => isAcknowledged && endedMs < read.beganMs);
+    const lastBeganMs = Math.max(...seen.map(({ beganMs }) => beganMs));
+    return writes.filter(({ endedMs }) => endedMs >= lastBeganMs);
+  }
+
+  private explains(write: Write, entry: Entry | undefined, read: Period): boolean {
+    if (write.value === undefined || write.ttlMs === "any") return write.value === entry?.value;
+    const now = this.now();
+    return this.ttlsOf(write).some((ttlMs) => {
+      const earliestMs = write.beganMs + ttlMs - this.slackMs;
+      const latestMs = Math.min(write.endedMs, now) + ttlMs + this.slackMs;
+      if (entry === undefined) return earliestMs <= now;
+      const { value, expiresAtMs = latestMs } = entry;
+      return value === write.value && read.beganMs <= latestMs && earliestMs <= expiresAtMs && expiresAtMs <= latestMs;
+    });
+  }
+
+  private ttlsOf(write: Write): number[] {
+    if (typeof write.ttlMs === "number") return [write.ttlMs];
+    return this.ttls.filter((period) => overlap(period, write)).map(({ ttlMs }) => ttlMs);
+  }
+
+  private show(write: Write, read: Period): string {
+    const time = (ms: number) => (Number.isFinite(ms) ? `${Math.round(ms - read.beganMs)} ms` : "unknown");
+    const ttl = write.ttlMs === "any" ? "any" : [...new Set(this.ttlsOf(write))].join(" or ");
+    const what =
+      write.value === undefined ? `nothing, by a delete of "${write.scope}"` : `${write.value} with ttl ${ttl}`;
+    return `${what} (from ${time(write.beganMs)} to ${time(write.endedMs)})`;
+  }
+}
+
+/** The writes, beginning at `atMs`, that give these entries again, with their expiry. */
+export function effectsOf(entries: Entries, atMs: number): Effect[] {
+  return [...entries].map(([scope, { value, expiresAtMs }]) => {
+    return { scope, value, ttlMs: expiresAtMs === undefined ? "any" : expiresAtMs - atMs };
+  });
+}
+
+export function overlap(one: Period, other: Period): boolean {
+  return one.beganMs <= other.endedMs && other.beganMs <= one.endedMs;
+}
+
+export function showEntry(entry: Entry | undefined, atMs: number): string {
+  if (entry === undefined) return "nothing";
+  const { value, expiresAtMs } = entry;
+  return expiresAtMs === undefined ? `${value}` : `${value} with ${Math.round(expiresAtMs - atMs)} ms to live`;
+}

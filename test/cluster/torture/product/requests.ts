@@ -1,0 +1,346 @@
+/** The ways in which each door writes and reads data. A workload draws what it wants, and then one of its door's ways. */
+import type { BatchResult } from "../../../../src/client/client.js";
+import { INDEX } from "./buckets.js";
+import { type Doors, errorOf, type Problem } from "./doors.js";
+import {
+  documentOf,
+  type Item,
+  itemsOfAnswer,
+  itemsOfResult,
+  LETTERS,
+  letterOf,
+  type Shape,
+  type Told,
+} from "./entries.js";
+import type { Workload } from "./script.js";
+
+export interface Place {
+  readonly bucket: string;
+  readonly key: string;
+  readonly sort?: string | undefined;
+}
+
+export interface Put extends Place {
+  readonly id: number;
+  readonly ttl?: string | undefined;
+  readonly ttlMs?: number | undefined;
+}
+
+/** The increment of a counter, or the addition or removal of an element or a field. */
+export interface Change extends Place {
+  readonly shape: Shape;
+  readonly part: string;
+  /** The increment, or the value of the field. A removal has none. */
+  readonly value: number | undefined;
+}
+
+export type Way<Wish, Result = unknown> = (doors: Doors, wish: Wish) => Promise<Result>;
+
+export interface Ways {
+  readonly put: readonly Way<Put>[];
+  /** These two need agreed buckets. */
+  readonly putAgreed?: readonly Way<Put>[];
+  readonly transact?: readonly Way<readonly Put[]>[];
+  readonly change?: readonly Way<Change>[];
+  readonly remove: readonly Way<Place>[];
+  readonly read: readonly Way<Place, Item[]>[];
+  /** These two are about all cells of a row. */
+  readonly clear?: readonly Way<Place>[];
+  readonly range?: readonly Way<Place, Item[]>[];
+}
+
+const KEY = "/v1/buckets/{bucket}/keys/{key}";
+const ROW = "/v1/buckets/{bucket}/partitions/{key}";
+
+function opOf({ shape, part, value }: Change) {
+  if (shape === "counter") return { add: value as number };
+  if (value === undefined) return { remove: [part] };
+  return shape === "set" ? { add: [part] } : { set: { [part]: value } };
+}
+
+function placeOf({ bucket, key, sort }: Place) {
+  return { bucket, key, ...(sort !== undefined && { sort }) };
+}
+
+function writeOf(put: Put, field: "value" | "json" = "value") {
+  return {
+    ...placeOf(put),
+    ...({ [field]: documentOf(put.id) } as { value: unknown }),
+    ...(put.ttl && { ttl: put.ttl }),
+  };
+}
+
+function expectWritten({ writes }: BatchResult): void {
+  for (const write of writes) if (!write.ok) throw write.error;
+}
+
+function expectMet(isMet: boolean): void {
+  if (!isMet) throw errorOf({ status: 412, code: "precondition-failed" });
+}
+
+const CLIENT: Ways = {
+  put: [
+    (doors, { bucket, key, sort, id, ttl }) =>
+      doors.client("put", (db) => db.bucket(bucket).put(key, documentOf(id), { sort, ttl })),
+    (doors, put) => doors.client("batch", (db) => db.batch({ writes: [writeOf(put)] }).then(expectWritten)),
+  ],
+  putAgreed: [
+    (doors, { bucket, key, sort, id, ttl }) =>
+      doors.client("update", (db) => db.bucket(bucket).update(key, () => documentOf(id), { sort, ttl })),
+    (doors, { bucket, key, sort, id, ttl }) =>
+      doors.client("create", (db) => db.bucket(bucket).create(key, documentOf(id), { sort, ttl }).then(expectMet)),
+    (doors, { bucket, key, sort, id, ttl }) =>
+      doors.client("compareAndSet", async (db) => {
+        const { version } = await db.bucket(bucket).get(key, { sort });
+        expectMet((await db.bucket(bucket).compareAndSet(key, documentOf(id), { version, sort, ttl })).ok);
+      }),
+  ],
+  transact: [
+    (doors, puts) => doors.client("transact", (db) => db.transact({ writes: puts.map((put) => writeOf(put)) })),
+    (doors, puts) =>
+      doors.client("transaction", (db) =>
+        db.transaction(async (tx) => {
+          for (const { bucket, key, sort } of puts) await tx.get(bucket, key, { sort });
+          for (const { bucket, key, sort, id, ttl } of puts) tx.put(bucket, key, documentOf(id), { sort, ttl });
+        }),
+      ),
+  ],
+  change: [
+    (doors, change) => {
+      const { bucket, key, shape, value } = change;
+      if (shape === "counter") return doors.client("add", (db) => db.bucket(bucket).add(key, value as number));
+      if (shape === "set")
+        return doors.client("editSet", (db) => db.bucket(bucket).editSet(key, opOf(change) as object));
+      return doors.client("editMap", (db) => db.bucket(bucket).editMap(key, opOf(change) as object));
+    },
+    (doors, change) => {
+      const write = { ...placeOf(change), op: opOf(change), idempotencyKey: true as const };
+      return doors.client("batch", (db) => db.batch({ writes: [write] }).then(expectWritten));
+    },
+  ],
+  remove: [(doors, { bucket, key, sort }) => doors.client("delete", (db) => db.bucket(bucket).delete(key, { sort }))],
+  read: [
+    (doors, { bucket, key, sort }) =>
+      doors.client("get", async (db) => itemsOfResult(key, sort, await db.bucket(bucket).get(key, { sort }))),
+  ],
+  clear: [
+    (doors, { bucket, key }) => doors.client("clearCells", (db) => db.bucket(bucket).clearCells(key)),
+    (doors, { bucket, key }) => doors.client("deleteAllCells", (db) => db.bucket(bucket).deleteAllCells(key)),
+  ],
+  range: [
+    (doors, { bucket, key }) =>
+      doors.client("eachCell", async (db) => {
+        const cells = await all(db.bucket(bucket).eachCell(key));
+        return cells.flatMap((cell) => itemsOfResult(key, cell.sort, cell));
+      }),
+  ],
+};
+
+/** Resolves to the results of a batch, unless one of them is an error. */
+async function batch(doors: Doors, body: { reads: object[] } | { writes: object[] }): Promise<(Told & Problem)[]> {
+  const { results } = await doors.http<{ results: (Told & Problem)[] }>("POST /v1/batch", {
+    body: { ...body, values: "json" },
+  });
+  const failed = results.find(({ status }) => (status as number) >= 400 && !("reads" in body && status === 404));
+  if (failed !== undefined) throw errorOf(failed);
+  return results;
+}
+
+export async function readMany(doors: Doors, places: readonly Place[]): Promise<Item[]> {
+  const results = places.length === 0 ? [] : await batch(doors, { reads: places.map(placeOf) });
+  return places.flatMap(({ key, sort }, at) => {
+    const result = results[at] as Told & Problem;
+    return result.status === 404 ? [] : itemsOfAnswer(key, sort, result);
+  });
+}
+
+function itemsOfEnvelope({ key, sort }: Place, envelope: Told & { readonly found?: boolean }): Item[] {
+  return envelope.found ? itemsOfAnswer(key, sort, envelope) : [];
+}
+
+const HTTP: Ways = {
+  put: [
+    (doors, { bucket, key, sort, id, ttl }) =>
+      doors.http(`PUT ${KEY}`, { path: [bucket, key], query: { sort, ttl }, body: documentOf(id) }),
+    (doors, put) => batch(doors, { writes: [writeOf(put, "json")] }),
+  ],
+  transact: [
+    (doors, puts) => doors.http("POST /v1/transaction", { body: { writes: puts.map((put) => writeOf(put, "json")) } }),
+  ],
+  change: [(doors, change) => doors.http(`POST ${KEY}`, { path: [change.bucket, change.key], body: opOf(change) })],
+  remove: [(doors, { bucket, key, sort }) => doors.http(`DELETE ${KEY}`, { path: [bucket, key], query: { sort } })],
+  read: [
+    (doors, place) => readMany(doors, [place]),
+    async (doors, place) => {
+      const { bucket, key, sort } = place;
+      const parts = { path: [bucket, key], query: { sort }, accept: "application/vnd.murmur+json" };
+      return itemsOfEnvelope(place, await doors.http(`GET ${KEY}`, parts));
+    },
+  ],
+  clear: [(doors, { bucket, key }) => doors.http(`DELETE ${ROW}`, { path: [bucket, key], query: { clear: true } })],
+};
+
+/** The options of a command, from those of these values that are defined. */
+export function optionsOf(values: Readonly<Record<string, string | undefined>>): string[] {
+  return Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]));
+}
+
+const COMMAND: Ways = {
+  put: [
+    (doors, { bucket, key, sort, id, ttl }) =>
+      doors.command("put", [bucket, key, JSON.stringify(documentOf(id)), ...optionsOf({ sort, ttl })]),
+  ],
+  transact: [
+    (doors, puts) => doors.command("transact", ["-"], JSON.stringify({ writes: puts.map((put) => writeOf(put)) })),
+  ],
+  change: [
+    (doors, { bucket, key, shape, part, value }) => {
+      if (shape === "counter") return doors.command("add", [bucket, key, `${value}`]);
+      if (value === undefined) return doors.command(shape === "set" ? "set remove" : "map remove", [bucket, key, part]);
+      if (shape === "set") return doors.command("set add", [bucket, key, part]);
+      return doors.command("map set", [bucket, key, `${part}=${value}`]);
+    },
+  ],
+  remove: [(doors, { bucket, key, sort }) => doors.command("delete", [bucket, key, ...optionsOf({ sort })])],
+  read: [
+    async (doors, place) => {
+      const { stdout } = await doors.command("get", [place.bucket, place.key, ...optionsOf({ sort: place.sort })]);
+      return itemsOfEnvelope(place, JSON.parse(stdout));
+    },
+  ],
+  clear: [(doors, { bucket, key }) => doors.command("clear", [bucket, key])],
+};
+
+/** SET cannot say that a value never expires, so the workload draws no such wish for this door. */
+function redisSet({ key, id, ttlMs }: Put) {
+  return ["SET", key, id, ...(ttlMs === undefined ? [] : ["PX", ttlMs])] as const;
+}
+
+const REDIS: Ways = {
+  put: [(doors, put) => doors.redis(redisSet(put)), (doors, put) => doors.redis(["MULTI"], redisSet(put), ["EXEC"])],
+  putAgreed: [async (doors, put) => expectMet((await doors.redis([...redisSet(put), "NX"])) !== null)],
+  transact: [
+    (doors, puts) => {
+      const calls = puts.map(
+        (put, at) => `redis.call('SET', KEYS[${at + 1}], '${redisSet(put).slice(2).join("', '")}')`,
+      );
+      return doors.redis(["EVAL", calls.join(" "), puts.length, ...puts.map(({ key }) => key)]);
+    },
+  ],
+  change: [
+    (doors, { key, shape, part, value }) => {
+      if (shape === "counter") return doors.redis(["INCRBY", key, value as number]);
+      if (value === undefined) return doors.redis([shape === "set" ? "SREM" : "HDEL", key, part]);
+      return doors.redis(shape === "set" ? ["SADD", key, part] : ["HSET", key, part, value]);
+    },
+  ],
+  remove: [(doors, { key }) => doors.redis(["DEL", key])],
+  read: [
+    async (doors, { key }) => {
+      if (letterOf(key) === LETTERS.set) return [{ key, value: await doors.redis(["SMEMBERS", key]) }];
+      if (letterOf(key) === LETTERS.map) {
+        const words = (await doors.redis(["HGETALL", key])) as string[];
+        const fields = words.flatMap((word, at) => (at % 2 === 0 ? [[word, words[at + 1]]] : []));
+        return [{ key, value: Object.fromEntries(fields) }];
+      }
+      const value = await doors.redis(["GET", key]);
+      return value === null ? [] : [{ key, value }];
+    },
+  ],
+};
+
+type TableItem = { readonly k: { readonly S: string } };
+
+function keyOf({ key }: Place): TableItem {
+  return { k: { S: key } };
+}
+
+function tableItemOf(put: Put) {
+  return { ...keyOf(put), id: { N: `${put.id}` }, tag: { S: documentOf(put.id).tag } };
+}
+
+function itemsOfTable(items: readonly (TableItem | undefined)[]): Item[] {
+  return items.flatMap((value) => (value === undefined ? [] : { key: value.k.S, value }));
+}
+
+export async function getItem(doors: Doors, place: Place): Promise<Item[]> {
+  const input = { TableName: place.bucket, Key: keyOf(place), ConsistentRead: true };
+  return itemsOfTable([(await doors.dynamodb<{ Item?: TableItem }>("GetItem", input)).Item]);
+}
+
+const DYNAMODB: Ways = {
+  put: [
+    (doors, put) => doors.dynamodb("PutItem", { TableName: put.bucket, Item: tableItemOf(put) }),
+    (doors, put) => {
+      const { k, id, tag } = tableItemOf(put);
+      const update = {
+        UpdateExpression: "SET id = :id, tag = :tag",
+        ExpressionAttributeValues: { ":id": id, ":tag": tag },
+      };
+      return doors.dynamodb("UpdateItem", { TableName: put.bucket, Key: { k }, ...update });
+    },
+    (doors, put) =>
+      doors.dynamodb("BatchWriteItem", {
+        RequestItems: { [put.bucket]: [{ PutRequest: { Item: tableItemOf(put) } }] },
+      }),
+  ],
+  transact: [
+    (doors, puts) => {
+      const TransactItems = puts.map((put) => ({ Put: { TableName: put.bucket, Item: tableItemOf(put) } }));
+      return doors.dynamodb("TransactWriteItems", { TransactItems });
+    },
+  ],
+  remove: [(doors, place) => doors.dynamodb("DeleteItem", { TableName: place.bucket, Key: keyOf(place) })],
+  read: [getItem],
+};
+
+export const WAYS = {
+  client: CLIENT,
+  http: HTTP,
+  redis: REDIS,
+  dynamodb: DYNAMODB,
+  command: COMMAND,
+} as const satisfies {
+  readonly [Name in Workload]?: Ways;
+};
+export type DataWorkload = keyof typeof WAYS;
+
+export const readRow = CLIENT.range?.[0] as Way<Place, Item[]>;
+
+/** All that the index of a bucket has with this tag. */
+export function find(doors: Doors, bucket: string, tag: string): Promise<Item[]> {
+  return doors.client("index", async (db) => {
+    const items = await all(
+      db
+        .bucket(bucket)
+        .index(INDEX)
+        .each({ equal: [tag] }),
+    );
+    return items.flatMap((item) => itemsOfResult(item.key, item.sort, item));
+  });
+}
+
+/** All items of a table, or those that its index has with this tag. */
+export async function scanOrQuery(doors: Doors, TableName: string, tag?: string): Promise<Item[]> {
+  const query = {
+    IndexName: INDEX,
+    KeyConditionExpression: "tag = :tag",
+    ExpressionAttributeValues: { ":tag": { S: tag } },
+  };
+  const items: TableItem[] = [];
+  let ExclusiveStartKey: object | undefined;
+  do {
+    const input = { TableName, ExclusiveStartKey, ...(tag === undefined ? { ConsistentRead: true } : query) };
+    type Page = { Items: TableItem[]; LastEvaluatedKey?: object };
+    const page = await doors.dynamodb<Page>(tag === undefined ? "Scan" : "Query", input);
+    items.push(...page.Items);
+    ExclusiveStartKey = page.LastEvaluatedKey;
+  } while (ExclusiveStartKey !== undefined);
+  return itemsOfTable(items);
+}
+
+export async function all<Each>(iterable: AsyncIterable<Each>): Promise<Each[]> {
+  const items: Each[] = [];
+  for await (const item of iterable) items.push(item);
+  return items;
+}

@@ -1,0 +1,115 @@
+/**
+ * The script of an episode, drawn from a seed: the first buckets, and steps that are dealt like cards. It is plain JSON, so
+ * a failure can keep it, and shrinking can leave steps out.
+ *
+ * A step draws its details from a seed of its own. They also depend on what the earlier steps have left.
+ */
+import { between, happens, pick, type Random, SeededRandom, shuffled } from "../../../../src/util/seeded-random.js";
+import { KINDS as FAULTS, type Kind as Fault } from "../schedule.js";
+import { type Declaration, drawDeclaration } from "./buckets.js";
+import { POINTS, type Point } from "./gate.js";
+
+export const WORKLOADS = ["client", "http", "redis", "dynamodb", "command", "feed", "index"] as const;
+export type Workload = (typeof WORKLOADS)[number];
+
+/** The actions of an operator, each with the number of its cards. The upgrade is put in where a script needs one. */
+export const ACTIONS = {
+  create: 1,
+  drop: 3,
+  recreate: 5,
+  set: 3,
+  feed: 1,
+  index: 2,
+  clear: 1,
+  edit: 2,
+  retype: 1,
+  backup: 1,
+  restore: 1,
+  reimport: 1,
+  token: 1,
+  repair: 1,
+  "add node": 1,
+  "remove node": 1,
+  upgrade: 0,
+} as const;
+export type Action = keyof typeof ACTIONS;
+
+export interface Hold {
+  readonly point: Point;
+  readonly givesUp: boolean;
+}
+
+export interface Step {
+  /** The fault `hold` holds a write of each workload. */
+  readonly kind: Action | Fault | "hold";
+  readonly bucket: string;
+  readonly seed: string;
+  /** Whether the next step begins before this one has ended. */
+  readonly overlaps: boolean;
+  /** How the first request of an action is held. */
+  readonly hold?: Hold;
+  /** Whether an action begins with the fault `hold`. */
+  readonly holdsWrites?: boolean;
+  /** For how many of the following steps a held request waits. */
+  readonly heldSteps: number;
+}
+
+export interface Script {
+  readonly seed: number;
+  /** Whether one node begins with the last release. */
+  readonly isMixed: boolean;
+  /** The buckets of the cluster file, and those that are created before the first step. */
+  readonly declared: Readonly<Record<string, Declaration>>;
+  readonly created: Readonly<Record<string, Declaration>>;
+  /** The bucket that most steps and requests are about. */
+  readonly focus: string;
+  readonly workloads: readonly Workload[];
+  readonly steps: readonly Step[];
+  /** In the script that a failure has kept: the check that has failed, which shrinking must keep failing. */
+  readonly failedCheck?: string;
+}
+
+/** The table of DynamoDB's API. Steps name it as they name a bucket. */
+export const TABLE = "Orders";
+export const FOCUS_SHARE = 0.6;
+const STEPS = 14;
+const HOLD_CARDS = 2;
+const FAULT_CARDS = 5;
+const MIXED_SHARE = 0.2;
+const HELD_SHARE = 0.5;
+const HELD_STEPS_MAX = 3;
+/** An action that waits for the end of a fault meets none, so faults overlap more often. */
+const OVERLAP_SHARE = { action: 1 / 3, fault: 0.7 };
+
+export function drawScript(seed: number, length = STEPS): Script {
+  const random = new SeededRandom(seed);
+  const declared = { notes: drawDeclaration(random, "register"), ledger: drawDeclaration(random, "agreed") };
+  const created = { items: drawDeclaration(random), extra: drawDeclaration(random) };
+  const names = [...Object.keys(declared), ...Object.keys(created), TABLE];
+  const focus = pick(random, names);
+  const isMixed = happens(random, MIXED_SHARE);
+  const kinds = shuffled<Step["kind"]>(random, [
+    ...Object.entries(ACTIONS).flatMap(([action, cards]) => Array<Action>(cards).fill(action as Action)),
+    ...Array<"hold">(HOLD_CARDS).fill("hold"),
+    ...shuffled(random, FAULTS).slice(0, FAULT_CARDS),
+  ]).slice(0, length);
+  if (isMixed) kinds.splice(between(random, 1, length >> 1), 0, "upgrade");
+  const steps = kinds.map((kind, index) => ({
+    kind,
+    bucket: happens(random, FOCUS_SHARE) ? focus : pick(random, names),
+    seed: `${seed}/${index}`,
+    overlaps: kind !== "hold" && happens(random, OVERLAP_SHARE[isAction(kind) ? "action" : "fault"]),
+    ...(isAction(kind) && happens(random, HELD_SHARE) && { hold: drawHold(random) }),
+    ...(isAction(kind) && happens(random, HELD_SHARE) && { holdsWrites: true }),
+    heldSteps: between(random, kind === "hold" ? 1 : 0, HELD_STEPS_MAX),
+  }));
+  return { seed, isMixed, declared, created, focus, workloads: WORKLOADS, steps };
+}
+
+export function drawHold(random: Random): Hold {
+  return { point: pick(random, POINTS), givesUp: happens(random, 0.5) };
+}
+
+export function isAction(kind: Step["kind"]): kind is Action {
+  return kind in ACTIONS;
+}

@@ -1,0 +1,277 @@
+/**
+ * The programs that use the cluster throughout an episode: one for each door, a reader of feeds, and one of indexes. Each
+ * sends one request at a time, and the model checks every answer.
+ *
+ * They are slow, so that many episodes fit on a machine. While an action is under way they hurry, because faults lie where
+ * a request meets an action.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { MurmurError } from "../../../../src/client/client.js";
+import { below, happens, pick, type Random, SeededRandom } from "../../../../src/util/seeded-random.js";
+import { type Bucket, hasValues, kindOf, msOf, TTLS, traitsOf } from "./buckets.js";
+import type { Doors } from "./doors.js";
+import { BRIEF, COUNTER_BITS, documentOf, LETTERS, PRESENT, type Shape, slotOf } from "./entries.js";
+import { Mirror } from "./mirror.js";
+import { type Effect, nowMs } from "./model.js";
+import { type DataWorkload, find, type Place, type Put, scanOrQuery, WAYS, type Way, type Ways } from "./requests.js";
+import { drawHold, FOCUS_SHARE, TABLE, type Workload } from "./script.js";
+import type { Site } from "./site.js";
+
+const PAUSE_MS: Readonly<Record<Workload, number>> = {
+  client: 120,
+  http: 120,
+  redis: 150,
+  dynamodb: 200,
+  command: 500,
+  feed: 600,
+  index: 600,
+};
+/** In a hurry, pauses are this much shorter. */
+const HURRY_FACTOR = 30;
+const HURRY_MS_MAX = 600;
+const TIMEOUT_MS = 3000;
+const KEYS = 8;
+const PARTS = ["a", "b", "c", "d"];
+const BRIEF_TTL = "3s";
+const SHARES = { read: 0.3, remove: 0.12, transact: 0.35, wholeRow: 0.3, ownTtl: 0.3, brief: 0.05 };
+
+/** One request of a workload. */
+interface Turn {
+  readonly workload: Workload;
+  readonly bucket: Bucket;
+  readonly doors: Doors;
+  readonly random: Random;
+  readonly isHeld?: boolean;
+}
+
+export class Workloads {
+  readonly mirrors = new Map<string, Mirror>();
+  private readonly stopped = new Set<string>();
+  /** The requests under way, each with the buckets that it may use. */
+  private readonly open = new Map<Promise<void>, readonly string[]>();
+  private readonly increments = new Map<string, number>();
+  private hurryUntilMs = 0;
+  private wakeUp = new AbortController();
+  private loops: Promise<void>[] = [];
+  private isOver = false;
+
+  constructor(private readonly site: Site) {
+    for (const name of site.buckets.keys()) this.mirrors.set(name, new Mirror(name));
+  }
+
+  begin(): void {
+    this.loops = this.site.script.workloads.map((workload) => this.loop(workload));
+  }
+
+  async end(): Promise<void> {
+    this.isOver = true;
+    await Promise.all([this.site.release(), ...this.loops, ...this.open.keys()]);
+  }
+
+  async hurrying<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.hurryUntilMs = performance.now() + HURRY_MS_MAX;
+    this.wakeUp.abort();
+    this.wakeUp = new AbortController();
+    try {
+      return await work();
+    } finally {
+      this.hurryUntilMs = 0;
+    }
+  }
+
+  /** Stops the programs of these buckets for the time of `work`, where the manual tells an operator to. */
+  async without(names: readonly string[], work: () => Promise<void>): Promise<void> {
+    for (const name of names) this.stopped.add(name);
+    const open = [...this.open].filter(([, used]) => used.some((name) => names.includes(name)));
+    // A held transaction of another bucket may write these too.
+    await Promise.all([this.site.release(), ...open.map(([request]) => request)]);
+    await work();
+    for (const name of names) this.stopped.delete(name);
+  }
+
+  /** Sends a write of each workload that can use this bucket, and holds it until `released`. */
+  async hold(bucket: Bucket, random: Random, released: Promise<unknown>): Promise<void> {
+    const { site } = this;
+    for (const workload of site.script.workloads) {
+      if (!(workload in WAYS) || !canUse(workload, bucket)) continue;
+      const { point, givesUp } = drawHold(random);
+      const id = pick(random, site.cluster.ids);
+      const gate = await site.gateBefore(id, point);
+      const doors = site.doors(`held ${workload} at ${id}`, { url: gate.url });
+      site.note(`a write of ${workload} at ${id} is held before its ${point}${givesUp ? ", and given up" : ""}`);
+      await Promise.race([gate.caught, this.take({ workload, bucket, doors, random, isHeld: true })]);
+      if (givesUp) gate.giveUp();
+      void released.then(() => gate.release());
+    }
+  }
+
+  /** Writes a key that no workload deletes, so that the bucket is known to hold one. */
+  async keepKeyIn(bucket: Bucket, random: Random): Promise<void> {
+    const { shape, redisShapes } = traitsOf(kindOf(bucket.settings));
+    const workload = shape === undefined ? "redis" : "http";
+    await this.site.insist("write", () => {
+      const turn = { workload, bucket, doors: this.site.anyDoors(random), random } as const;
+      const used = shape ?? (redisShapes?.[0] as Shape);
+      return this.write(turn, used, this.placeOf(turn, used, "kept"), false);
+    });
+  }
+
+  private async loop(workload: Workload): Promise<void> {
+    const { site } = this;
+    const random = new SeededRandom(`${site.script.seed}/${workload}`);
+    const doorsById = new Map<string, Doors>();
+    while (!this.isOver && !site.hasFailed) {
+      const usable = [...site.buckets.values()].filter(
+        (each) => !this.stopped.has(each.name) && canUse(workload, each),
+      );
+      const focus = usable.find(({ name }) => name === site.script.focus);
+      const id = pick(random, site.cluster.ids);
+      const options = { url: site.cluster.member(id).url, timeoutMs: TIMEOUT_MS, onlyGivenNodes: false };
+      const doors = doorsById.get(id) ?? site.doors(`${workload} at ${id}`, options);
+      doorsById.set(id, doors);
+      if (usable.length > 0) {
+        const bucket = focus !== undefined && happens(random, FOCUS_SHARE) ? focus : pick(random, usable);
+        await this.take({ workload, bucket, doors, random });
+      }
+      const pauseMs =
+        below(random, 2 * PAUSE_MS[workload]) / (performance.now() < this.hurryUntilMs ? HURRY_FACTOR : 1);
+      await sleep(pauseMs, undefined, { signal: this.wakeUp.signal }).catch(() => {});
+    }
+  }
+
+  private take(turn: Turn): Promise<void> {
+    const { site } = this;
+    const { workload, bucket, isHeld = false } = turn;
+    const beganMs = nowMs();
+    const request = site.guard(async () => {
+      await this.send(turn).catch((error) => {
+        if (!(error instanceof MurmurError)) throw error;
+      });
+      site.tally.requested({ workload, bucket: bucket.name, isHeld, beganMs, endedMs: nowMs() });
+    });
+    this.open.set(request, [bucket.name, ...this.partnersOf(turn).map(({ name }) => name)]);
+    return request.finally(() => void this.open.delete(request));
+  }
+
+  private async send(turn: Turn): Promise<void> {
+    const { workload, bucket, doors, random } = turn;
+    if (workload === "feed") return this.mirrors.get(bucket.name)?.catchUp(doors);
+    if (workload === "index") {
+      const { tag } = documentOf(below(random, 2));
+      // Without a majority, one replica answers a query of a table, and may show old items.
+      if (bucket.name === TABLE) return void (await scanOrQuery(doors, TABLE, tag));
+      return void (await this.site.read("query", bucket, undefined, () => find(doors, bucket.name, tag)));
+    }
+    const { shape: own, redisShapes = [] } = traitsOf(kindOf(bucket.settings));
+    const shape = workload === "redis" ? pick(random, redisShapes) : (own as Shape);
+    const place = this.placeOf(turn, shape);
+    if (!turn.isHeld && happens(random, SHARES.read)) return this.read(turn, shape, place);
+    return this.write(turn, shape, place, happens(random, SHARES.remove));
+  }
+
+  private async read({ workload, bucket, doors, random }: Turn, shape: Shape, drawn: Place): Promise<void> {
+    const { read, range } = waysOf(workload);
+    const isRange = shape === "row" && range !== undefined && happens(random, SHARES.wholeRow);
+    const place = isRange ? { ...drawn, sort: undefined } : drawn;
+    const way = pick(random, isRange ? range : read);
+    const scope = slotOf(place.key, place.sort);
+    const found = await this.site.read("read", bucket, scope, () => way(doors, place));
+    this.site.note(
+      `${workload} has read ${bucket.name} ${scope}: ${[...found].map(([slot, { value }]) => slot + value)}`,
+    );
+  }
+
+  private async write(turn: Turn, shape: Shape, place: Place, isRemoval: boolean): Promise<void> {
+    const { workload, bucket, random } = turn;
+    const { put, putAgreed = [], transact, change = [], remove, clear } = waysOf(workload);
+    const { key, sort } = place;
+    if (isRemoval && shape === "row" && clear !== undefined && happens(random, SHARES.wholeRow)) {
+      return this.apply(turn, clear, place, [[bucket, { scope: slotOf(key) }]]);
+    }
+    const hasParts = shape === "set" || shape === "map";
+    if (isRemoval && !(hasParts && happens(random, 0.7))) {
+      return this.apply(turn, remove, place, [[bucket, { scope: slotOf(key, sort) }]]);
+    }
+    if (shape === "counter") {
+      const count = this.increments.get(bucket.name) ?? 0;
+      this.increments.set(bucket.name, count + 1);
+      const bit = count % COUNTER_BITS;
+      const effect = { scope: slotOf(key, `${bit}`), value: PRESENT, ttlMs: "any" } as const;
+      return this.apply(turn, change, { ...place, shape, part: `${bit}`, value: 2 ** bit }, [[bucket, effect]]);
+    }
+    if (hasParts) {
+      const part = pick(random, PARTS);
+      const value = isRemoval ? undefined : shape === "set" ? PRESENT : this.site.nextId();
+      const effect = { scope: slotOf(key, part), ...(value !== undefined && { value }), ttlMs: "any" } as const;
+      return this.apply(turn, change, { ...place, shape, part, value }, [[bucket, effect]]);
+    }
+    const first = this.putOf(turn, place);
+    const partners = this.partnersOf(turn);
+    if (transact !== undefined && partners.length > 0 && happens(random, SHARES.transact)) {
+      const partner = { ...turn, bucket: pick(random, partners) };
+      const partnerShape = traitsOf(kindOf(partner.bucket.settings)).shape as Shape;
+      const second = this.putOf(partner, this.placeOf(partner, partnerShape, "pair"));
+      const effects = [[bucket, effectOf(first)] as const, [partner.bucket, effectOf(second)] as const];
+      return this.apply(turn, transact, [first, second], effects);
+    }
+    return this.apply(turn, isAgreed(bucket) ? [...put, ...putAgreed] : put, first, [[bucket, effectOf(first)]]);
+  }
+
+  /** Sends a wish in one of these ways, and tells the model of each bucket what it does there. */
+  private async apply<Wish>(
+    { workload, doors, random }: Turn,
+    ways: readonly Way<Wish>[],
+    wish: Wish,
+    effects: readonly (readonly [Bucket, Effect])[],
+  ): Promise<void> {
+    const shown = effects.map(([{ name }, { scope, value }]) => `${name} ${scope}${value ?? " (delete)"}`).join(", ");
+    this.site.note(`${workload} writes ${shown}`);
+    const sent = pick(random, ways)(doors, wish);
+    await Promise.all(effects.map(([{ model }, effect]) => model.write([effect], () => sent)));
+    this.site.note(`${workload} has written ${shown}`);
+  }
+
+  private placeOf({ workload, bucket, random }: Turn, shape: Shape, name = `${below(random, KEYS)}`): Place {
+    const counter = Math.floor((this.increments.get(bucket.name) ?? 0) / COUNTER_BITS);
+    const suffix = shape === "counter" && name !== "kept" ? counter : name;
+    const key = `${workload === "redis" ? `${bucket.name}:` : ""}${LETTERS[shape]}${suffix}`;
+    return { bucket: bucket.name, key, sort: shape === "row" ? pick(random, PARTS) : undefined };
+  }
+
+  private putOf({ workload, bucket, random }: Turn, place: Place): Put {
+    const id = this.site.nextId();
+    if (bucket.name === TABLE || !happens(random, SHARES.ownTtl)) return { ...place, id };
+    if (place.sort === undefined && !place.key.endsWith("kept") && happens(random, SHARES.brief / SHARES.ownTtl)) {
+      return { ...place, key: place.key.replace(/\w+$/, BRIEF + id), id, ttl: BRIEF_TTL, ttlMs: msOf(BRIEF_TTL) };
+    }
+    const ttl = pick(random, workload === "redis" ? TTLS : [...TTLS, "none"]);
+    return { ...place, id, ttl, ttlMs: msOf(ttl) };
+  }
+
+  /** The buckets that a transaction of this turn may write beside its own, which is among them. */
+  private partnersOf({ workload, bucket }: Turn): Bucket[] {
+    if (!isAgreed(bucket)) return [];
+    const buckets = [...this.site.buckets.values()];
+    return buckets.filter((each) => isAgreed(each) && canUse(workload, each) && !this.stopped.has(each.name));
+  }
+}
+
+function waysOf(workload: Workload): Ways {
+  return WAYS[workload as DataWorkload];
+}
+
+function effectOf({ key, sort, id, ttlMs }: Put): Effect {
+  return { scope: slotOf(key, sort), value: id, ttlMs };
+}
+
+function isAgreed({ name, settings }: Bucket): boolean {
+  return name === TABLE || traitsOf(kindOf(settings)).settings.writes !== undefined;
+}
+
+function canUse(workload: Workload, { name, settings }: Bucket): boolean {
+  const kind = kindOf(settings);
+  if (workload === "feed") return settings.hasFeed === true;
+  if (workload === "index") return settings.hasIndex === true && hasValues(kind);
+  if (workload === "dynamodb" || name === TABLE) return workload === "dynamodb" && name === TABLE;
+  return traitsOf(kind)[workload === "redis" ? "redisShapes" : "shape"] !== undefined;
+}
