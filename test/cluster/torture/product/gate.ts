@@ -24,6 +24,8 @@ interface Held {
   far: Socket;
   /** What has not passed yet. */
   bytes: Buffer;
+  /** Whether the node has sent something meanwhile, as a stopping one does. The caller takes that for its answer. */
+  isAnswered?: boolean;
 }
 
 export class Gate {
@@ -101,7 +103,7 @@ export class Gate {
   private async deliver(held: Held): Promise<void> {
     const { near, bytes } = held;
     // A node closes a connection on which nothing comes. A proxy then opens another.
-    if (held.far.destroyed && this.point === "head") held.far = this.dial(near);
+    if (held.far.destroyed && this.point === "head" && !held.isAnswered) held.far = this.dial(near);
     const { far } = held;
     if (far.destroyed) return void near.destroy();
     const answered = new Promise((resolve) => far.once("data", resolve).once("close", resolve));
@@ -114,7 +116,10 @@ export class Gate {
 
   private dial(near: Socket): Socket {
     const far = this.watch(connect({ host: HOST, port: this.port, noDelay: true }));
-    far.on("data", (bytes) => near.write(bytes));
+    far.on("data", (bytes) => {
+      if (this.isHeld(near)) (this.held as Held).isAnswered = true;
+      near.write(bytes);
+    });
     return far.on("close", () => this.isHeld(near) || near.end());
   }
 
