@@ -6,7 +6,7 @@ import { panelOf, settingLines } from "../../src/cli/bench/describe.js";
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import type { Fault } from "../../src/cli/bench/settings.js";
 import type { BenchResult } from "../../src/cli/bench/verdict.js";
-import type { BenchOptions, Result, Row } from "../shared/report.js";
+import type { BenchOptions, Cell, Result, Row } from "../shared/report.js";
 import { spreadOf } from "../shared/spread.js";
 import { COLUMNS, compare, rowsOf } from "./comparison.js";
 
@@ -42,13 +42,17 @@ export async function run(options: BenchOptions): Promise<Result> {
   };
 }
 
-/** The rows of the middle run, with each plain number replaced by its median, least and most over all runs. */
+/** The rows of the middle run, with the median, least and most of all runs in place of each measure, and all errors. */
 function rowsOver(runs: readonly BenchResult[]): Row[] {
   const tables = runs.map(rowsOf);
   return rowsOf(middleOf(runs)).map((row, index) => {
-    const over = (column: string) => spreadOf(tables.map((rows) => Number(rows[index]?.[column])));
-    const cells = Object.entries(row).map(([column, cell]) => [column, typeof cell === "number" ? over(column) : cell]);
-    return Object.fromEntries(cells);
+    const over = (column: string, cell: Cell): Cell => {
+      if (typeof cell !== "number") return cell;
+      const values = tables.map((rows) => Number(rows[index]?.[column]));
+      if (column === "errors") return values.reduce((sum, count) => sum + count);
+      return values.some((value) => value > 0) ? spreadOf(values) : cell;
+    };
+    return Object.fromEntries(Object.entries(row).map(([column, cell]) => [column, over(column, cell)]));
   });
 }
 
