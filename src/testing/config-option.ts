@@ -36,6 +36,7 @@ export function withConfigFile({ config, ...options }: ClusterOptions, usualNode
     hedge: options.hedge ?? file.hedge,
     defaults: options.defaults ?? adapted(file.defaults),
     redis: options.redis ?? file.redis ?? undefined,
+    dynamodb: options.dynamodb ?? file.dynamodb,
     buckets: { ...Object.fromEntries(buckets), ...options.buckets },
   };
 }

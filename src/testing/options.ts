@@ -8,7 +8,13 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
-import type { BucketSettings, HedgeSettings, LevelSettings, RedisSettings } from "../core/config/bucket-settings.js";
+import type {
+  BucketSettings,
+  DynamoDbSettings,
+  HedgeSettings,
+  LevelSettings,
+  RedisSettings,
+} from "../core/config/bucket-settings.js";
 import { type ClusterConfig, type Durability, REDIS_BUCKET, type Replication } from "../core/config/cluster.js";
 import type { Limits } from "../core/config/limits.js";
 import { loadClusterFile } from "../server/cluster-file/cluster-file.js";
@@ -18,7 +24,8 @@ import type { TokenRoles } from "./tokens.js";
 export interface ClusterOptions extends ClusterSettings {
   /**
    * The path or file URL of a cluster file, such as `cluster.yaml`. The cluster gets its `buckets`, `defaults`,
-   * `consistency`, `hedge` and `redis`, and its replication as far as there are nodes. Other options take precedence.
+   * `consistency`, `hedge`, `redis` and `dynamodb`, and its replication as far as there are nodes. Other options take
+   * precedence.
    */
   readonly config?: string | { readonly href: string } | undefined;
   /** The number of nodes, named n1, n2, …; or a list such as `[{ id: 'a', datacenter: 'dc1' }]`. Default: 3. */
@@ -69,6 +76,7 @@ const OPTIONS: Readonly<Record<keyof ClusterOptions, Rule>> = {
   defaults: ANYTHING,
   durability: ANYTHING,
   redis: ANYTHING,
+  dynamodb: ANYTHING,
 };
 
 /** Throws a TypeError that names the option and what was expected. */
@@ -149,6 +157,8 @@ export interface ClusterSettings {
    * `{ multi: 'ordered' }`, add the bucket `redis`, whose keys are merged.
    */
   readonly redis?: boolean | "exact" | RedisSettings | undefined;
+  /** With `{ standIn: true }`, DynamoDB's clients can create tables that are declared for production. */
+  readonly dynamodb?: DynamoDbSettings | undefined;
   /** When a write counts as durable. Default: `os`, which is faster; killing a node loses nothing with either value. */
   readonly durability?: Durability | undefined;
   /**

@@ -21,6 +21,7 @@ buckets:
   007: { ttl: 1h }
   plain:
   visits: { type: counter }
+dynamodb: { standIn: true }
 `;
 
 function written(text: string): string {
@@ -42,6 +43,7 @@ test("a cluster gets the buckets of a file, but not its machines, and options ta
   assert.equal(config.buckets.get("007")?.ttlMs, 3_600_000);
   assert.equal(config.buckets.get("plain")?.consistency.read, "ONE");
   assert.equal(config.buckets.get("visits")?.type, "set");
+  assert.equal(config.isStandIn, true);
   assert.equal(config.security.secretFile, undefined);
 });
 

@@ -9,6 +9,7 @@ import type { BucketReport } from "../../api/reports/bucket-reports.js";
 import { CHANGEABLE, NO_TTL } from "../../core/config/bucket-overrides.js";
 import type { Definition } from "../../server/dynamodb/tables/definition.js";
 import { creationOf } from "../../server/dynamodb/tables/description.js";
+import { inertRequestsOf } from "../../server/dynamodb/tables/stand-in.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { commandLine, say, shellWord } from "../output/terminal.js";
 
@@ -79,6 +80,8 @@ export function sayTableCommands(table: Definition, hasFeed: boolean, { config, 
     const TimeToLiveSpecification = { Enabled: true, AttributeName: timeToLive.attribute };
     say(aws("update-time-to-live", { TableName, TimeToLiveSpecification }));
   }
+  // These are commands of their own, so that a cluster which is no stand-in still gets the table.
+  for (const [command, input] of inertRequestsOf(table)) say(aws(command, input));
   if (hasFeed) say(commandLine("bucket set", [TableName], { feed: "on", config, node }));
 }
 

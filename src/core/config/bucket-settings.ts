@@ -51,6 +51,12 @@ export interface BucketSettings {
   readonly indexes?: Readonly<Record<string, readonly string[]>> | undefined;
 }
 
+/** How nodes answer DynamoDB's clients. */
+export interface DynamoDbSettings {
+  /** Whether a table may declare a stream, encryption at rest and point-in-time recovery, which have no effect. */
+  readonly standIn?: boolean | undefined;
+}
+
 /** Where the keys of Redis' clients lie. */
 export interface RedisSettings {
   /** With `exact`, all keys that no rule places are agreed, and behave as on a single Redis server. */

@@ -127,6 +127,8 @@ export interface ClusterConfig {
   readonly limits: Limits;
   readonly security: SecurityConfig;
   readonly redis?: RedisConfig;
+  /** Set if the file has `STAND_IN_LINE`. */
+  readonly isStandIn?: true;
   /** What is wrong with the path of `data`. The folder is used all the same, because it has the data. */
   readonly dataWarning?: string;
   /** Renamed buckets, with their former names: for the bucket `007`, releases up to 0.1.0 read the number `7`. */
@@ -134,6 +136,9 @@ export interface ClusterConfig {
   /** The keys that the file has under the name of each bucket, such as `ttl` or `consistency.read`. */
   readonly writtenKeys?: ReadonlyMap<string, readonly string[]>;
 }
+
+/** With this line, DynamoDB's API accepts the features of a table for production that have no effect here. */
+export const STAND_IN_LINE = "dynamodb: { standIn: true }";
 
 /** The bucket for keys of Redis' clients that no rule places. */
 export const REDIS_BUCKET = "redis";

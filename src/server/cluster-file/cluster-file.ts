@@ -418,6 +418,7 @@ function filledIn(cluster: ClusterShape, secret: Uint8Array | undefined, path: s
     limits: { ...DEFAULT_LIMITS, ...cluster.limits } as Limits,
     security: securityOf(cluster.security, secret, dirname(path)),
     ...(cluster.redis ? { redis: redisOf(cluster.redis) } : {}),
+    ...(cluster.dynamodb?.standIn ? { isStandIn: true } : {}),
     ...(declared.length > 0 ? { writtenKeys: new Map(declared.map(([name, shape]) => [name, keysIn(shape)])) } : {}),
   };
 }

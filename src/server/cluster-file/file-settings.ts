@@ -37,7 +37,7 @@ export function fileSettingsOf(config: ClusterConfig, id: string, path: string |
   };
   return {
     general: {
-      ...textsOf("", { partitions, durability }),
+      ...textsOf("", { partitions, durability, "dynamodb.standIn": config.isStandIn }),
       ...textsOf(`nodes.${id}.`, { host, bind, http, peer, admin }),
       ...textsOf("limits.", Object.fromEntries(ownLimits)),
       ...textsOf("security.", {

@@ -6,7 +6,7 @@
  */
 import { isIP } from "node:net";
 import { z } from "zod";
-import type { BucketSettings, RedisSettings } from "../../core/config/bucket-settings.js";
+import type { BucketSettings, DynamoDbSettings, RedisSettings } from "../../core/config/bucket-settings.js";
 import type { Durability, Replication } from "../../core/config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../../core/config/hedge-policy.js";
 import { LEVEL_NAMES, LIMITS, READ_LEVEL_NAMES } from "../../core/config/limits.js";
@@ -370,6 +370,15 @@ const redis = section("a map such as { keys: exact }, or with rules or multi", {
     ),
 } satisfies Record<keyof RedisSettings, unknown>).nullish();
 
+const dynamodb = section("a map such as { standIn: true }", {
+  standIn: flag
+    .optional()
+    .describe(
+      "For tests and development: a table of DynamoDB's API may declare a stream, encryption at rest and " +
+        "point-in-time recovery, which have no effect. See docs/dynamodb.md. Default: `false`.",
+    ),
+} satisfies Record<keyof DynamoDbSettings, unknown>).nullish();
+
 const NODES = "a list of at least one node";
 
 export const clusterShape = section("a map with at least cluster and nodes", {
@@ -413,6 +422,7 @@ export const clusterShape = section("a map with at least cluster and nodes", {
     ),
   security,
   redis,
+  dynamodb,
 });
 
 /** The paths of values that are always texts, even if they look like numbers. */

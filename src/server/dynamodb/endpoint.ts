@@ -27,6 +27,8 @@ const NO_TOKEN = new Problem(
   "unauthorized",
   "this node needs a token: give it as the session token (AWS_SESSION_TOKEN); `murmur token create` makes one",
 );
+const STAND_IN_WARNING =
+  "dynamodb.standIn is set, for tests and development: a table's stream, encryption at rest and point-in-time recovery are accepted and described, but have no effect";
 
 export class DynamoEndpoint {
   private service: Service | undefined;
@@ -39,6 +41,7 @@ export class DynamoEndpoint {
   ) {}
 
   start(): void {
+    if (this.edge.config.isStandIn) this.edge.log.warn(STAND_IN_WARNING);
     this.timer = setInterval(() => this.tick(), UPKEEP_INTERVAL_MS).unref();
   }
 
@@ -48,7 +51,7 @@ export class DynamoEndpoint {
 
   serve(request: HttpRequest, response: HttpResponse): void {
     const { edge } = this;
-    const target = targetOf(request);
+    const target = targetOf(request, edge.config.isStandIn);
     const ownBytesMax = target.kind === "many" ? BODY_BYTES_MAX : SINGLE_BODY_BYTES_MAX;
     const bytesMax = Math.min(ownBytesMax, edge.limits.bodyBytesPendingMax);
     const bodyBytes = expectedBytes(request.headers, bytesMax);

@@ -1,6 +1,7 @@
 /**
  * The parts of DynamoDB that MurmurDB does not have. Each refusal says what to use instead.
  */
+import { STAND_IN_LINE } from "../../core/config/cluster.js";
 import { DynamoError, excerpt, invalid } from "./errors.js";
 
 /** The first pattern that matches the name of an operation or of a parameter counts. */
@@ -28,4 +29,10 @@ export function unsupportedOperation(name: string): DynamoError {
 
 export function unsupportedParameter(name: string): DynamoError {
   return invalid(sentenceOf(name));
+}
+
+/** The refusal of a parameter that a stand-in accepts. */
+export function onlyForStandIn(name: string): DynamoError {
+  const remedy = `For tests and development, \`${STAND_IN_LINE}\` in cluster.yaml or startCluster accepts it without any effect`;
+  return invalid(`${sentenceOf(name)}. ${remedy}`);
 }

@@ -50,9 +50,12 @@ const KNOWN: readonly Target[] = [
   { name: "UntagResource", changes: "tables" },
 ];
 const TARGETS = new Map(KNOWN.map((target) => [API + target.name, target]));
+/** Only a stand-in stores what this asks for. Other nodes can only leave off what is off, which anybody may ask. */
+const STAND_IN_TARGET: Target = { name: "UpdateContinuousBackups", changes: "tables" };
 
-export function targetOf({ headers }: RequestHead): Target {
+export function targetOf({ headers }: RequestHead, isStandIn: boolean = false): Target {
   const header = headers[TARGET] as string;
+  if (isStandIn && header === API + STAND_IN_TARGET.name) return STAND_IN_TARGET;
   return TARGETS.get(header) ?? { name: header.startsWith(API) ? header.slice(API.length) : `"${header}"` };
 }
 

@@ -36,7 +36,7 @@ const BEHIND: readonly (readonly [lines: string, ...mistakes: string[]])[] = [
   ["replicaton: 3", '6:1: replicaton: expected a known key, found "replicaton"; did you mean replication?'],
   [
     "xyz: 3",
-    "6:1: xyz: expected one of cluster, replication, partitions, data, durability, consistency, hedge, nodes, buckets, defaults, limits, security, redis, " +
+    "6:1: xyz: expected one of cluster, replication, partitions, data, durability, consistency, hedge, nodes, buckets, defaults, limits, security, redis, dynamodb, " +
       'found "xyz"; remove it',
   ],
   ["cluster: other", "6:1: cluster: expected once, found again; it stands in line 1 already"],

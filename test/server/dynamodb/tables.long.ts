@@ -3,10 +3,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 } from "node:zlib";
+import { loadClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { Retries } from "../../../src/server/dynamodb/retries.js";
 import { scopeOf } from "../../../src/server/dynamodb/slow-scope.js";
 import type { TableCache } from "../../../src/server/dynamodb/tables/cache.js";
 import { Admission } from "../../../src/server/edge/admission.js";
+import type { TestNode } from "../../../src/testing/test-node.js";
 import { writeTokens } from "../../../src/testing/tokens.js";
 import { murmur } from "../../cli/harness.js";
 import { callsIn } from "../../cli/shell-calls.js";
@@ -21,6 +23,21 @@ const Key = { id: { S: "a" } };
 const signedBy = (keyId: string) => ({
   authorization: `AWS4-HMAC-SHA256 Credential=${keyId}/20260101/eu-west-1/dynamodb/aws4_request, Signature=0`,
 });
+
+const STREAM = { StreamSpecification: { StreamEnabled: true, StreamViewType: "KEYS_ONLY" } };
+const NOTHING_DECLARED = [undefined, undefined, "DISABLED", undefined];
+const recovery = (PointInTimeRecoveryEnabled: boolean) => ({
+  TableName,
+  PointInTimeRecoverySpecification: { PointInTimeRecoveryEnabled, RecoveryPeriodInDays: 7 },
+});
+
+/** What a node says of the stream, the encryption and the recovery of the table. */
+async function declaredAt(db: RawDynamo): Promise<unknown[]> {
+  const { StreamSpecification, SSEDescription } = (await db.ok("DescribeTable", { TableName })).Table;
+  const { ContinuousBackupsDescription: backups } = await db.ok("DescribeContinuousBackups", { TableName });
+  const { PointInTimeRecoveryStatus: status, RecoveryPeriodInDays: days } = backups.PointInTimeRecoveryDescription;
+  return [StreamSpecification?.StreamViewType, SSEDescription?.KMSMasterKeyArn, status, days];
+}
 
 async function bucketsAt(url: string, headers = {}): Promise<{ bucket: string; table?: string }[]> {
   return ((await (await fetch(`${url}/v1/cluster`, { headers })).json()) as { buckets: [] }).buckets;
@@ -59,12 +76,39 @@ test("a definition that DynamoDB refuses, or that asks for a missing feature, is
     [indexed(BY_COLOR, BY_COLOR), /Duplicate index name/],
     [indexed(...Array(21).fill(BY_COLOR)), /limit of 20/],
     [indexed({ ...BY_COLOR, Projection: { ProjectionType: "INCLUDE" } }), /NonKeyAttributes is not specified/],
-    [{ StreamSpecification: { StreamEnabled: true } }, /StreamSpecification.*--feed on/],
-    [{ SSESpecification: { Enabled: true } }, /does not encrypt/],
+    [{ StreamSpecification: { StreamEnabled: true } }, /StreamSpecification.*--feed on.*standIn: true/],
+    [{ SSESpecification: { Enabled: true } }, /does not encrypt.*standIn: true/],
     [{ ResourcePolicy: "{}" }, /not support ResourcePolicy/],
   ];
   for (const [more, message] of cases)
     assert.match(await db.result("CreateTable", tableNamed(TableName, more)), message);
+  assert.match(await db.result("UpdateTable", { TableName, ...STREAM }), /^Validation.*standIn: true/);
+  assert.match(await db.result("UpdateContinuousBackups", recovery(true)), /^Validation.*murmur backup.*standIn: true/);
+  assert.deepEqual(await db.ok("ListBackups"), { BackupSummaries: [] });
+});
+
+test("a stand-in keeps and describes a stream, encryption and recovery, and uses none", async (context) => {
+  const { url, warnings } = await nodeFor(context, "dynamodb: { standIn: true }");
+  const db = new RawDynamo(url);
+  const create = (more: object) => db.result("CreateTable", tableNamed(TableName, more));
+  assert.match(await create({ StreamSpecification: { StreamEnabled: true } }), /StreamViewType is required/);
+  assert.equal(await create({ ...STREAM, SSESpecification: { Enabled: true, KMSMasterKeyId: "k1" } }), "ok");
+  await db.ok("UpdateContinuousBackups", recovery(true));
+  await db.ok("UpdateTable", { TableName, DeletionProtectionEnabled: false });
+  assert.deepEqual(await declaredAt(db), ["KEYS_ONLY", "arn:aws:kms:us-east-1:123456789012:key/k1", "ENABLED", 7]);
+  assert.match(await db.result("UpdateTable", { TableName, ...STREAM }), /already has an enabled stream/);
+  const { LatestStreamArn: StreamArn } = (await db.ok("DescribeTable", { TableName })).Table;
+  assert.match(StreamArn, /:table\/Orders\/stream\/\d{4}-[\d-]+T[\d:.]+$/);
+  const streams = new RawDynamo(url, { "x-amz-target": "DynamoDBStreams_20120810.DescribeStream" });
+  assert.match(await streams.result("", { StreamArn }), /^UnknownOperation.*DescribeStream.*no Streams/);
+  for (const name of ["RestoreTableToPointInTime", "RestoreTableFromBackup", "CreateBackup"])
+    assert.match(await db.result(name, { TableName }), new RegExp(`^UnknownOperation.*${name}.*murmur backup`));
+  const off = { StreamSpecification: { StreamEnabled: false, StreamViewType: "" }, SSESpecification: {} };
+  await db.ok("UpdateTable", { TableName, ...off });
+  await db.ok("UpdateContinuousBackups", recovery(false));
+  assert.deepEqual(await declaredAt(db), NOTHING_DECLARED);
+  assert.match(await db.result("UpdateContinuousBackups", { ...recovery(true), TableName: "Other" }), /^TableNotFound/);
+  assert.equal(warnings.filter((line) => /standIn.*no effect/.test(line)).length, 1);
 });
 
 test("a table is created, changed and deleted, and a new one of its name is empty", async (context) => {
@@ -168,7 +212,7 @@ test("a token comes as the session token or the access key id, and its roles nam
     reader: ["read:Orders"],
     writer: ["write"],
   });
-  const { url } = await nodeFor(context, `security: { tokensFile: ${file} }`);
+  const { url } = await nodeFor(context, `security: { tokensFile: ${file} }\ndynamodb: { standIn: true }`);
   const ops = new RawDynamo(url, signedBy(tokens.ops as string));
   const [reader, writer] = [tokens.reader, tokens.writer].map(
     (token = "") => new RawDynamo(url, { ...signedBy("any"), "x-amz-security-token": token }),
@@ -182,6 +226,7 @@ test("a token comes as the session token or the access key id, and its roles nam
   assert.match((await ops.ok("CreateTable", tableNamed(TableName))).TableDescription.TableArn, /:eu-west-1:/);
   await ops.ok("CreateTable", tableNamed("Secrets"));
   await writer.ok("DescribeTable", { TableName });
+  assert.match(await writer.result("UpdateContinuousBackups", recovery(true)), /^AccessDenied.*admin:Orders/);
   await writer.ok("PutItem", { TableName, Item: Key });
   assert.deepEqual(await reader.ok("GetItem", { TableName, Key }), { Item: Key });
   assert.deepEqual(await reader.ok("ListTables"), { TableNames: [TableName] });
@@ -239,11 +284,12 @@ test("the memory of retries forgets failures, old answers, and what exceeds its 
 });
 
 test("a table outlasts a move and a restore, and its items expire without any request", async (context) => {
-  const cluster = await startCluster({ nodes: 1, partitions: 2, durability: "os" });
+  const cluster = await startCluster({ nodes: 1, partitions: 2, durability: "os", dynamodb: { standIn: true } });
   context.after(() => cluster.stop());
   const first = new RawDynamo(cluster.urls[0] as string);
   const kept = { ...Key, color: { S: "red" } };
-  await first.ok("CreateTable", tableNamed(TableName, WITH_INDEX));
+  await first.ok("CreateTable", tableNamed(TableName, { ...WITH_INDEX, ...STREAM, SSESpecification: { Enabled: true } }));
+  await first.ok("UpdateContinuousBackups", recovery(true));
   await first.ok("PutItem", { TableName, Item: kept });
   await first.ok("UpdateTimeToLive", { TableName, TimeToLiveSpecification: { AttributeName: "ends", Enabled: true } });
   const db = new RawDynamo((await cluster.add()).url);
@@ -260,18 +306,21 @@ test("a table outlasts a move and a restore, and its items expire without any re
       .Table;
     const [{ IndexName, KeySchema: indexKeys, Projection }] = GlobalSecondaryIndexes;
     const timeToLive = await db.ok("DescribeTimeToLive", { TableName });
-    return { KeySchema, AttributeDefinitions, IndexName, indexKeys, Projection, timeToLive };
+    return { KeySchema, AttributeDefinitions, IndexName, indexKeys, Projection, timeToLive, declared: await declaredAt(db) };
   };
   const [original, ofCluster] = [await definition(), awsCalls((await run("export", TableName)).stderr)];
   await db.ok("DeleteTable", { TableName });
   const { stdout, stderr } = await run("export", TableName, "--from-backup", backups);
   assert.match(stdout, /"S":"a"/);
   assert.deepEqual(awsCalls(stderr), ofCluster);
-  for (const words of ofCluster)
-    await db.ok(words[1] === "create-table" ? "CreateTable" : "UpdateTimeToLive", JSON.parse(words.at(-1) as string));
+  for (const [, command = "", ...words] of ofCluster) {
+    const operation = command.replace(/(?:^|-)(\w)/g, (_, letter: string) => letter.toUpperCase());
+    await db.ok(operation, JSON.parse(words.at(-1) as string));
+  }
   assert.deepEqual(await definition(), original);
   await cluster.kill("n2");
   assert.equal((await run("restore", backups, "--replace")).code, 0);
+  (cluster.node("n2") as TestNode).launch = { config: { ...loadClusterFile(cluster.file), isStandIn: undefined } };
   await cluster.start();
   await eventually(
     () => run("keys", TableName),
@@ -282,4 +331,6 @@ test("a table outlasts a move and a restore, and its items expire without any re
     ({ response }) => response.ok,
   );
   assert.deepEqual(found.json.Items, [kept]);
+  assert.equal(original.declared[2], "ENABLED");
+  assert.deepEqual(await declaredAt(db), NOTHING_DECLARED, "a node that is no stand-in promises no backup");
 });

@@ -409,6 +409,7 @@ export interface Changes {
   /** Ids of more nodes of the cluster file. */
   readonly otherNodes?: readonly string[];
   readonly security?: Partial<ClusterConfig["security"]>;
+  readonly isStandIn?: true;
   readonly mergers?: Mergers;
   readonly log?: Partial<Log>;
   /** Lines of a tokens file: requests need a token. */
@@ -434,6 +435,7 @@ export function configOf(changes: Changes): ClusterConfig {
     cluster: "test",
     partitions: 8,
     data: "unused",
+    ...(changes.isStandIn && { isStandIn: true }),
     durability: "group",
     nodes: [{ ...node, ...changes.node }, ...(changes.otherNodes ?? []).map((id) => ({ ...node, id, rack: id }))],
     buckets: new Map<string, BucketConfig>([

@@ -19,6 +19,7 @@ import {
   localIndexOf,
   typesOf,
 } from "./schema.js";
+import { withStreamAndEncryption } from "./stand-in.js";
 import type { KeyAttribute } from "./table.js";
 
 const TAGS_MAX = 50;
@@ -67,7 +68,7 @@ export function created(request: CreateTable, region: string, nowMs: number): De
     );
   }
   checkBilling(table, isProvisioned);
-  return tagged(table, request.Tags ?? []);
+  return tagged(withStreamAndEncryption(table, request, nowMs), request.Tags ?? []);
 }
 
 export function updated(before: Definition, request: UpdateTable, nowMs: number): Definition {
@@ -88,7 +89,7 @@ export function updated(before: Definition, request: UpdateTable, nowMs: number)
   checkIndexes(table.indexes);
   checkBilling(table, isProvisioned);
   checkHasEffect(before, request);
-  return table;
+  return withStreamAndEncryption(table, request, nowMs);
 }
 
 function checkHasEffect(before: Definition, request: UpdateTable): void {

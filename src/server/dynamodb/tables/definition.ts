@@ -23,6 +23,14 @@ export interface Tag {
   readonly Value: string;
 }
 
+/** What a table declares without any effect: see stand-in.ts. */
+export interface Inert {
+  readonly stream?: { readonly viewType: string; readonly sinceMs: number } | undefined;
+  /** The key for encryption at rest. */
+  readonly keyArn?: string | undefined;
+  readonly recovery?: { readonly days: number; readonly sinceMs: number } | undefined;
+}
+
 export interface Definition extends Table {
   readonly id: string;
   readonly arn: string;
@@ -37,6 +45,7 @@ export interface Definition extends Table {
   readonly tags: readonly Tag[];
   /** The attribute with the time at which an item expires, and the bucket's index on it. */
   readonly timeToLive?: { readonly attribute: string; readonly storedName: string } | undefined;
+  readonly inert?: Inert | undefined;
 }
 
 /** The key in the catalog whose cells have the definitions, each under the name of its table. */

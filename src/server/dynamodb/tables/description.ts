@@ -4,6 +4,7 @@
 
 import { type Capacities, type Definition, type IndexDefinition, keyAttributesOf } from "./definition.js";
 import type { TableSizes } from "./sizes.js";
+import { inertDescription } from "./stand-in.js";
 import type { KeyAttribute } from "./table.js";
 
 /** The warm throughput that DynamoDB reports for a new table which is billed per request. */
@@ -42,10 +43,11 @@ export function descriptionOf(table: Definition, condition: Condition): object {
     ...capacitiesDescription(capacities),
     TableClassSummary: tableClass && { TableClass: tableClass },
     DeletionProtectionEnabled: table.isProtected,
+    ...inertDescription(table),
   };
 }
 
-/** The CreateTable request that makes an equal table, but for its time to live. */
+/** The CreateTable request that makes an equal table, but for its time to live and what only a stand-in takes. */
 export function creationOf(table: Definition): object {
   const { capacities, tags } = table;
   const indexes = (areGlobal: boolean) => {

@@ -9,6 +9,7 @@ import type { RequestCall } from "../call.js";
 import { DynamoError, excerpt, invalid } from "../errors.js";
 import type { Input } from "../operation.js";
 import { type Shape, validate } from "../shapes.js";
+import { onlyForStandIn } from "../unsupported.js";
 import { targetOf } from "../wire.js";
 import { currentTable } from "./cache.js";
 import { Catalog } from "./catalog.js";
@@ -20,6 +21,7 @@ import { localState, phaseOf } from "./logged.js";
 import { ACCOUNT, isArn, nameIn, regionOf } from "./names.js";
 import * as requests from "./requests.js";
 import { Sizes } from "./sizes.js";
+import { continuousBackupsOf, type StreamAndEncryption, withRecovery } from "./stand-in.js";
 
 type TableOperation = (input: Input, call: RequestCall) => object | Promise<object>;
 
@@ -31,16 +33,13 @@ const LIMITS = {
   TableMaxReadCapacityUnits: 40_000,
   TableMaxWriteCapacityUnits: 40_000,
 };
-const NO_CONTINUOUS_BACKUPS = {
-  ContinuousBackupsStatus: "DISABLED",
-  PointInTimeRecoveryDescription: { PointInTimeRecoveryStatus: "DISABLED" },
-};
 
 export function tableOperations(survey: Survey): Record<string, TableOperation> {
   const estimates = new Sizes();
   return {
     async CreateTable(input, call) {
       const request = named(requests.CREATE_TABLE, input);
+      checkStreamAndEncryption(call, request);
       const lifecycle = administer(call, request.TableName);
       const table = created(request, regionOf(call.request.headers), call.edge.wallMs());
       await lifecycle.create(table);
@@ -51,12 +50,13 @@ export function tableOperations(survey: Survey): Record<string, TableOperation> 
     },
     async UpdateTable(input, call) {
       const request = named(requests.UPDATE_TABLE, input);
+      checkStreamAndEncryption(call, request);
       const table = await change(call, request.TableName, (before) => updated(before, request, call.edge.wallMs()));
       return { TableDescription: await describedSoon(survey, table) };
     },
     async DeleteTable(input, call) {
       const { TableName } = named(requests.ONE_TABLE, input);
-      const table = await administer(call, TableName).delete(TableName);
+      const table = shown(call, await administer(call, TableName).delete(TableName));
       return { TableDescription: descriptionOf(table, { status: "DELETING", unbuilt: [] }) };
     },
     async DescribeTable(input, call) {
@@ -90,8 +90,20 @@ export function tableOperations(survey: Survey): Record<string, TableOperation> 
       const { ResourceArn } = validate(requests.LIST_TAGS, input);
       return { Tags: (await byArn(ResourceArn, (name) => visibleTable(call, name))).tags };
     },
-    DescribeContinuousBackups: (input, call) => continuousBackups(named(requests.ONE_TABLE, input), call),
-    UpdateContinuousBackups: (input, call) => continuousBackups(named(requests.UPDATE_CONTINUOUS_BACKUPS, input), call),
+    DescribeContinuousBackups: (input, call) =>
+      continuousBackups(call, named(requests.ONE_TABLE, input).TableName, visibleTable),
+    UpdateContinuousBackups(input, call) {
+      const { TableName, PointInTimeRecoverySpecification: asked } = named(requests.UPDATE_CONTINUOUS_BACKUPS, input);
+      const { config, wallMs } = call.edge;
+      const store = () => change(call, TableName, (table) => withRecovery(table, asked, wallMs()));
+      if (config.isStandIn) return continuousBackups(call, TableName, store);
+      if (asked.PointInTimeRecoveryEnabled) throw onlyForStandIn("PointInTimeRecoveryEnabled");
+      return continuousBackups(call, TableName, visibleTable);
+    },
+    ListBackups(input) {
+      validate(requests.LIST_BACKUPS, input);
+      return { BackupSummaries: [] };
+    },
     DescribeLimits: () => LIMITS,
     DescribeEndpoints: (_, { request }) => ({
       Endpoints: [{ Address: request.headers.host, CachePeriodInMinutes: 1440 }],
@@ -117,8 +129,19 @@ function administer(call: RequestCall, name: string): Lifecycle {
   return new Lifecycle(edge, operatorOf(call), call.caller);
 }
 
-function change(call: RequestCall, name: string, edit: (table: Definition) => Definition): Promise<Definition> {
-  return administer(call, name).change(name, edit);
+function checkStreamAndEncryption({ edge }: RequestCall, request: StreamAndEncryption): void {
+  if (edge.config.isStandIn) return;
+  if (request.StreamSpecification?.StreamEnabled) throw onlyForStandIn("StreamSpecification");
+  if (request.SSESpecification?.Enabled) throw onlyForStandIn("SSESpecification");
+}
+
+/** The table as this node describes it. It may have been declared while the cluster was a stand-in. */
+function shown({ edge }: RequestCall, table: Definition): Definition {
+  return edge.config.isStandIn ? table : { ...table, inert: undefined };
+}
+
+async function change(call: RequestCall, name: string, edit: (table: Definition) => Definition): Promise<Definition> {
+  return shown(call, await administer(call, name).change(name, edit));
 }
 
 async function visibleTable(call: RequestCall, name: string): Promise<Definition> {
@@ -126,7 +149,7 @@ async function visibleTable(call: RequestCall, name: string): Promise<Definition
   const catalog = await Catalog.find(call.edge);
   const table = catalog && (await currentTable(catalog, name));
   if (table === undefined) throw noSuchTable(name);
-  return table;
+  return shown(call, table);
 }
 
 async function listTables(input: Input, call: RequestCall): Promise<object> {
@@ -153,11 +176,11 @@ function byArn(arn: string, use: (name: string) => Promise<Definition>): Promise
   });
 }
 
-async function continuousBackups({ TableName }: { readonly TableName: string }, call: RequestCall): Promise<object> {
-  await visibleTable(call, TableName).catch((error: unknown) => {
-    throw isNotFound(error) ? new DynamoError("TableNotFoundException", `Table not found: ${TableName}`) : error;
+async function continuousBackups(call: RequestCall, name: string, use: typeof visibleTable): Promise<object> {
+  const table = await use(call, name).catch((error: unknown) => {
+    throw isNotFound(error) ? new DynamoError("TableNotFoundException", `Table not found: ${name}`) : error;
   });
-  return { ContinuousBackupsDescription: NO_CONTINUOUS_BACKUPS };
+  return { ContinuousBackupsDescription: continuousBackupsOf(table, call.edge.wallMs()) };
 }
 
 async function conditionOf(survey: Survey, { bucket, indexes }: Definition): Promise<Condition> {

@@ -42,6 +42,12 @@ function off(name: string): Shape<void> {
   return (json, path, findings) => refusing(flag(json, path, findings), path, findings);
 }
 
+/** A feature that only a stand-in takes. Tools send anything beside a switch that is off, so that is not looked at. */
+function switched<Feature>(name: string, shape: Shape<Feature>): Shape<Feature> {
+  return (json, path, findings) =>
+    shape(isObject(json) && json[name] !== true ? { [name]: json[name] } : json, path, findings);
+}
+
 const keyElement = structure({ AttributeName, KeyType: required(oneOf("HASH", "RANGE")) });
 export type KeySchema = readonly TypeOf<typeof keyElement>[];
 
@@ -85,8 +91,17 @@ const SETTINGS = {
   ...CAPACITIES,
   TableClass: oneOf("STANDARD", "STANDARD_INFREQUENT_ACCESS"),
   DeletionProtectionEnabled: flag,
-  StreamSpecification: structure({ StreamEnabled: required(off("StreamSpecification")) }),
-  SSESpecification: structure({ Enabled: off("SSESpecification") }),
+  StreamSpecification: switched(
+    "StreamEnabled",
+    structure({
+      StreamEnabled: required(flag),
+      StreamViewType: oneOf("NEW_IMAGE", "OLD_IMAGE", "NEW_AND_OLD_IMAGES", "KEYS_ONLY"),
+    }),
+  ),
+  SSESpecification: switched(
+    "Enabled",
+    structure({ Enabled: flag, SSEType: oneOf("AES256", "KMS"), KMSMasterKeyId: text({ max: 2048 }) }),
+  ),
   ...unsupported("GlobalTableSettingsReplicationMode"),
 };
 
@@ -128,12 +143,13 @@ export const UPDATE_TIME_TO_LIVE = structure({
   TableName,
   TimeToLiveSpecification: required(structure({ Enabled: required(flag), AttributeName })),
 });
-export const UPDATE_CONTINUOUS_BACKUPS = structure({
-  TableName,
-  PointInTimeRecoverySpecification: required(
-    structure({ PointInTimeRecoveryEnabled: required(off("PointInTimeRecoveryEnabled")) }),
-  ),
-});
+const recovery = switched(
+  "PointInTimeRecoveryEnabled",
+  structure({ PointInTimeRecoveryEnabled: required(flag), RecoveryPeriodInDays: integer({ min: 1, max: 35 }) }),
+);
+export type Recovery = TypeOf<typeof recovery>;
+export const UPDATE_CONTINUOUS_BACKUPS = structure({ TableName, PointInTimeRecoverySpecification: required(recovery) });
+export const LIST_BACKUPS = structure({ TableName: tableName, Limit: integer({ min: 1, max: LISTED_MAX }) });
 export const LIST_TAGS = structure({ ResourceArn });
 export const TAG_RESOURCE = structure({ ResourceArn, Tags: required(tags) });
 export const UNTAG_RESOURCE = structure({ ResourceArn, TagKeys: required(list(tagKey)) });

@@ -23,6 +23,7 @@ export class AdminPort {
     private readonly server: Server,
     private readonly node: NodeConfig,
     private readonly configuredPort: number,
+    private readonly isStandIn?: boolean,
   ) {
     this.acceptor = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => server.emit("connection", socket));
     this.acceptor.on("drop", () => server.emit("drop"));
@@ -57,7 +58,7 @@ export class AdminPort {
   refusal(request: HttpRequest): Problem | undefined {
     const { method, url = "", socket } = request;
     if (socket.localPort === this.port) return undefined;
-    if (isDynamoRequest(request)) return targetOf(request).changes === "tables" ? ELSEWHERE : undefined;
+    if (isDynamoRequest(request)) return targetOf(request, this.isStandIn).changes === "tables" ? ELSEWHERE : undefined;
     const needed = permissionFor(method, url);
     if (needed === undefined) return NO_SUCH_PATH;
     return needed.role === "admin" ? ELSEWHERE : undefined;

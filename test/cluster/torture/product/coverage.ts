@@ -145,8 +145,8 @@ export const COVERAGE = {
       ...["DescribeTable", "DescribeTimeToLive", "ListTagsOfResource"],
     ],
     readOnly:
-      "BatchGetItem, TransactGetItems, ListTables, DescribeContinuousBackups, DescribeLimits, DescribeEndpoints",
-    excused: { "it can only leave off what is off": "UpdateContinuousBackups" },
+      "BatchGetItem, TransactGetItems, ListTables, ListBackups, DescribeContinuousBackups, DescribeLimits, DescribeEndpoints",
+    excused: { "only a stand-in stores it, as it stores a tag, and it has no effect": "UpdateContinuousBackups" },
   },
 } as const satisfies Record<string, Coverage>;
 
