@@ -21,8 +21,8 @@ import { BODY_BYTES_MAX, credentialOf, targetOf } from "./wire.js";
 
 const SERVICE = new LateFile(new URL("./service.js", import.meta.url));
 const UPKEEP_INTERVAL_MS = 2000;
-/** The largest item fits into this as JSON, whatever its types. */
-const SINGLE_BODY_BYTES_MAX = BODY_BYTES_MAX / 4;
+/** The largest item fits into this as JSON, whatever its types, and with the spaces that boto3 sends. */
+const SINGLE_BODY_BYTES_MAX = BODY_BYTES_MAX / 2;
 const NO_TOKEN = new Problem(
   "unauthorized",
   "this node needs a token: give it as the session token (AWS_SESSION_TOKEN); `murmur token create` makes one",

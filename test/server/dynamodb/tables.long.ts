@@ -54,7 +54,7 @@ test("refusals have DynamoDB's form, whichever part of the server makes them", a
   assert.equal(response.headers.get("x-amz-crc32"), String(crc32(JSON.stringify(json))));
   assert.match(await db.result("constructor"), /^UnknownOperation/);
   for (const body of ["", "{", "[]", "null"]) assert.match(await db.result("GetItem", body), /^Serialization/);
-  assert.match(await db.result("PutItem", " ".repeat(2 ** 22 + 1)), /^Validation.*the limit is 4194304/);
+  assert.match(await db.result("PutItem", " ".repeat(2 ** 23 + 1)), /^Validation.*the limit is 8388608/);
   assert.match(await db.result("DeleteTable", { TableName }), /^AccessDenied.*nodes\[\].admin/);
   const page = new RawDynamo(url, { origin: "https://other.example" });
   assert.match(await page.result("DescribeLimits"), /^AccessDenied.*allowedOrigins/);

@@ -85,7 +85,7 @@ export class Transactions {
     const checks = request.checks.map((check, index) => this.itemOf(check, "checks", index));
     const items = [...writes, ...checks];
     const beganMs = Math.max(0, Math.floor(request.beganMs ?? parts.hybridClock.nowMs()));
-    const refusal = this.refusalOfKeys(items) ?? this.refusalOfCall(items, beganMs);
+    const refusal = this.refusalOfKeys(items) ?? this.refusalOfCall(items, beganMs, request.bytesMax);
     if (refusal !== undefined) return done(refusal);
     const time = new RequestTime(parts.clock, request.deadlineMs);
     const [first] = writes.sort((a, b) => compareBytes(a.row, b.row));
@@ -148,7 +148,7 @@ export class Transactions {
     return plan.ok ? undefined : failureBeforeSending(plan.kind, "QUORUM", plan.detail, plan);
   }
 
-  private refusalOfCall(items: readonly Item[], beganMs: number): Failed | undefined {
+  private refusalOfCall(items: readonly Item[], beganMs: number, bytesMax = TRANSACTION_BYTES_MAX): Failed | undefined {
     const rows = new Set<string>();
     let bytes = 0;
     for (const { row, list, index, wanted } of items) {
@@ -158,11 +158,8 @@ export class Transactions {
       rows.add(name);
       if (wanted.op?.kind === "put") bytes += wanted.op.value.length;
     }
-    if (bytes > TRANSACTION_BYTES_MAX) {
-      return failedWith(
-        "too-large",
-        `a transaction writes at most ${TRANSACTION_BYTES_MAX} bytes, and this one has ${bytes}`,
-      );
+    if (bytes > bytesMax) {
+      return failedWith("too-large", `a transaction writes at most ${bytesMax} bytes, and this one has ${bytes}`);
     }
     if (beganMs <= this.parts.hybridClock.nowMs() + skewMsMax(this.parts.limits)) return undefined;
     return failedWith(

@@ -2,6 +2,7 @@
  * What a put, an update, a delete or a condition check does with one item, be it alone, in a batch or in a transaction.
  */
 
+import type { Limits } from "../../../core/config/limits.js";
 import type { Delete, Put } from "../../../core/crdt/operation.js";
 import { utf8 } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
@@ -44,9 +45,9 @@ export class Action implements Target, ItemChange {
   readonly targets: readonly Target[] = [this];
   readonly bytes: number;
   private readonly returnsFailedItem: boolean;
-  private readonly valueBytesMax: number;
-  /** The operation of a put, which does not depend on the stored item. */
-  readonly put: Put | undefined;
+  private readonly limits: Limits;
+  /** What a put stores, which does not depend on the stored item. */
+  readonly put: Pick<Edit, "op" | "writtenBytes"> | undefined;
 
   /** `needsOld` says that the answer depends on the item that is replaced. */
   constructor(
@@ -60,7 +61,7 @@ export class Action implements Target, ItemChange {
     const given = (request.Item ?? request.Key) as Item;
     this.given = given;
     this.bytes = call.bodyBytes;
-    this.valueBytesMax = call.edge.limits.valueBytesMax;
+    this.limits = call.edge.limits;
     this.returnsFailedItem = request.ReturnValuesOnConditionCheckFailure === "ALL_OLD";
     if (this.returnsFailedItem) call.requireRole("read", table.name);
     this.address = kind === "Put" ? addressOfItem(table, given) : addressOfKey(table, given);
@@ -83,24 +84,31 @@ export class Action implements Target, ItemChange {
         this.returnsFailedItem ? { Item: before } : {},
       );
     }
-    if (kind === "Put") return { before, after: given, op: this.put };
+    if (kind === "Put") return { before, after: given, op: this.put?.op, writtenBytes: this.put?.writtenBytes };
     if (kind === "Delete") return { before, after: undefined, op: this.isBlind || before ? DELETE : undefined };
     if (kind === "ConditionCheck" || (before === undefined && update && !createsItem(update))) return unedited(before);
     const base = before ?? given;
     const after = update === undefined ? base : applyUpdate(update, base);
-    return { before, after, op: this.checkedPut(after, before ?? {}) };
+    return { before, after, ...this.checkedPut(after, before ?? {}) };
   }
 
-  private checkedPut(item: Item, before?: Item): Put {
+  private checkedPut(item: Item, before?: Item): Pick<Edit, "op" | "writtenBytes"> {
     checkIndexKeys(this.table, item, before);
-    if (itemBytes(item) > ITEM_BYTES_MAX) {
+    const writtenBytes = itemBytes(item);
+    if (writtenBytes > ITEM_BYTES_MAX) {
       throw invalid(`Item size ${before ? "to update " : ""}has exceeded the maximum allowed size`);
     }
-    const put = putOf(item);
-    if (put.value.length <= this.valueBytesMax) return put;
-    const sizes = `its JSON has ${put.value.length} bytes, and the cluster's limit valueBytesMax is ${this.valueBytesMax}`;
-    throw invalid(`Item size has exceeded the maximum allowed size: ${sizes}`);
+    const { valueBytesMax, stateBytesMax } = this.limits;
+    if (writtenBytes > valueBytesMax) throw beyondLimit(`it has ${writtenBytes}`, `valueBytesMax is ${valueBytesMax}`);
+    // JSON is up to nine times as large, but for numbers with many zeros. Nodes have room for a state of either limit.
+    const op = putOf(item);
+    if (op.value.length <= Math.max(valueBytesMax, stateBytesMax)) return { op, writtenBytes };
+    throw beyondLimit(`its JSON has ${op.value.length}`, `stateBytesMax is ${stateBytesMax}`);
   }
+}
+
+function beyondLimit(size: string, limit: string): DynamoError {
+  return invalid(`Item size has exceeded the maximum allowed size: ${size} bytes, and the cluster's limit ${limit}`);
 }
 
 /**

@@ -6,15 +6,15 @@
  */
 import type {
   ReadTogetherOutcome,
-  TransactionCheck,
   TransactionWrite,
   TransactOutcome,
+  TransactRequest,
 } from "../../../core/agreement/transactions/transaction-api.js";
 import type { Level } from "../../../core/config/limits.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
 import type { Failed, ReadOutcome, ReadRequest, WriteOutcome } from "../../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT } from "../../../core/crdt/causal-context.js";
-import type { View } from "../../../core/crdt/lattice.js";
+import { bytesOfView, type View } from "../../../core/crdt/lattice.js";
 import { asBuffer } from "../../../util/bytes.js";
 import type { Edge } from "../../edge/edge.js";
 import { TimeSlices } from "../../edge/queues/time-slices.js";
@@ -105,6 +105,16 @@ export class Cells {
     return [...first, ...outcomes.slice(first.length)];
   }
 
+  /** Reads cells consistently, in as many batches as they need. It gives up when it has more than `bytesMax`. */
+  async readAll(cells: readonly Cell[], bytesMax: number): Promise<View[]> {
+    const outcomes = await this.readMany(cells, () => true);
+    const left = cells.filter((_, at) => isTooLarge(outcomes[at]));
+    const bytes = outcomes.reduce((sum, each) => sum + (each.ok ? bytesOfView(each.view) : 0), 0);
+    if (left.length === 0 || left.length === cells.length || bytes > bytesMax) return outcomes.map(viewOf);
+    const rest = await this.readAll(left, bytesMax - bytes);
+    return outcomes.map((each) => (isTooLarge(each) ? (rest.shift() as View) : viewOf(each)));
+  }
+
   /** Reads the values that cells have at one moment. */
   async readTogether(keys: readonly Cell[]): Promise<readonly View[]> {
     const startedMs = performance.now();
@@ -146,12 +156,11 @@ export class Cells {
     );
   }
 
-  async transact(writes: TransactionWrite[], checks: TransactionCheck[], deadlineMs: number): Promise<void> {
+  async transact(request: TransactRequest): Promise<void> {
+    const { writes, checks } = request;
     for (const { bucket } of [...writes, ...checks]) this.requireTable(bucket);
     const startedMs = performance.now();
-    const outcome = await new Promise<TransactOutcome>((done) =>
-      this.edge.reads.transact({ writes, checks, deadlineMs }, done),
-    );
+    const outcome = await new Promise<TransactOutcome>((done) => this.edge.reads.transact(request, done));
     this.edge.recordTogether({ writes }, outcome, startedMs);
     if (!outcome.ok) throw new NodeFailure(outcome.failure);
   }

@@ -5,6 +5,7 @@
  * Changes that have waited for the same items work on the same drafts, one after the other, and share the write.
  */
 import {
+  TRANSACTION_BYTES_MAX,
   TRANSACTION_KEYS_MAX,
   type TransactionCheck,
   type TransactionWrite,
@@ -19,7 +20,7 @@ import { KeyTurns } from "../../edge/queues/key-turns.js";
 import { type GroupMember, WaitingGroup } from "../../edge/queues/waiting-group.js";
 import { DynamoError } from "../errors.js";
 import type { Item } from "../values/value.js";
-import { type Cells, itemIn, viewOf } from "./cells.js";
+import { type Cells, itemIn } from "./cells.js";
 import { NodeFailure, throttled } from "./failures.js";
 import type { Address } from "./keys.js";
 
@@ -29,6 +30,8 @@ export interface Edit {
   readonly after: Item | undefined;
   /** The operation that stores `after`, or undefined if the item stays as it is. */
   readonly op: Put | Delete | undefined;
+  /** The size of the item that `op` puts, as DynamoDB counts it. */
+  readonly writtenBytes?: number | undefined;
 }
 
 export interface Target {
@@ -58,6 +61,8 @@ const PATIENCE = 3;
 const PAUSE_MS = 2;
 /** No further change joins those that have worked so long, because the node serves nobody else meanwhile. */
 const EVALUATION_MS_MAX = 20;
+/** The JSON that one change may read, and write. Its items have at most 4 MB as DynamoDB counts them. */
+const JSON_BYTES_MAX = 10 * TRANSACTION_BYTES_MAX;
 
 interface Member extends GroupMember {
   readonly change: ItemChange;
@@ -157,7 +162,8 @@ async function tryOnce(cells: Cells, changes: readonly ItemChange[], deadlineMs:
       if (results.length > 0 && performance.now() > untilMs) break;
       results.push(evaluate(change, byId));
     }
-    await save(cells, drafts, deadlineMs);
+    // Changes that are too large for one write together are tried again in smaller groups.
+    await save(cells, drafts, deadlineMs, results.length === 1 ? JSON_BYTES_MAX : TRANSACTION_BYTES_MAX);
     return results;
   } finally {
     account.close();
@@ -182,7 +188,7 @@ async function readInto(cells: Cells, drafts: readonly Draft[]): Promise<number>
   const views =
     addresses.length === 1
       ? [await cells.read(addresses[0] as Address, true)]
-      : (await cells.readMany(addresses, () => true)).map(viewOf);
+      : await cells.readAll(addresses, JSON_BYTES_MAX);
   for (const [at, draft] of drafts.entries()) {
     draft.view = views[at] as View;
     draft.item = itemIn(draft.view);
@@ -207,7 +213,7 @@ function evaluate(change: ItemChange, byId: ReadonlyMap<string, Draft>): Result 
 }
 
 /** Several reads are checked even if nothing is written, so that a refusal too rests on the items of one moment. */
-function save(cells: Cells, drafts: readonly Draft[], deadlineMs: number): Promise<void> | undefined {
+function save(cells: Cells, drafts: readonly Draft[], leastMs: number, bytesMax: number): Promise<void> | undefined {
   const writes: TransactionWrite[] = [];
   const checks: TransactionCheck[] = [];
   for (const { address, view, op } of drafts) {
@@ -216,6 +222,9 @@ function save(cells: Cells, drafts: readonly Draft[], deadlineMs: number): Promi
     if (op !== undefined) writes.push({ bucket, key, sort, op, condition });
     else if (condition !== undefined) checks.push({ bucket, key, sort, condition });
   }
-  if (writes.length + checks.length > 1) return cells.transact(writes, checks, deadlineMs);
+  // A short update may write large items.
+  const bytes = writes.reduce((sum, { op }) => sum + (op.kind === "put" ? op.value.length : 0), 0);
+  const deadlineMs = Math.max(leastMs, cells.deadlineMs(drafts.length, bytes));
+  if (writes.length + checks.length > 1) return cells.transact({ writes, checks, deadlineMs, bytesMax });
   return writes[0] && cells.write(writes[0], deadlineMs);
 }

@@ -92,7 +92,11 @@ export async function transactWriteItems(changes: Changes, input: Input, call: C
   const change: ItemChange = {
     targets: actions,
     bytes: call.bodyBytes,
-    evaluate: (items) => allOrCancel(actions, DynamoError, (action, at) => action.edit(items[at])),
+    evaluate(items) {
+      const edits = allOrCancel(actions, DynamoError, (action, at) => action.edit(items[at]));
+      checkSize(edits.reduce((sum, { writtenBytes = 0 }) => sum + writtenBytes, 0));
+      return edits;
+    },
   };
   const edits = await changes.cells
     .asRequests(actions.length, () => changes.make(token ? withReceipt(change, token, request, call) : change))
@@ -137,7 +141,7 @@ async function actionsOf(
     return result.value;
   });
   if (hasDuplicates(actions.map(({ address }) => address))) throw invalid(DUPLICATES);
-  checkSize(actions.reduce((sum, { put }) => sum + (put?.value.length ?? 0), 0));
+  checkSize(actions.reduce((sum, { put }) => sum + (put?.writtenBytes ?? 0), 0));
   return actions;
 }
 

@@ -6,6 +6,7 @@ import { addressOfKey } from "../../../../src/server/dynamodb/items/keys.js";
 import type { KeyType } from "../../../../src/server/dynamodb/tables/table.js";
 import type { Edge } from "../../../../src/server/edge/edge.js";
 import { textOf } from "../../../../src/util/bytes.js";
+import { SLOW } from "../../../slow.js";
 import { globalIndex, SimTable, TableName } from "./sim-table.js";
 
 const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
@@ -176,6 +177,32 @@ test("a batch is checked as a whole, and returns what has failed", async () => {
     batchOf(keyOf("a")).RequestItems,
   );
   assert.deepEqual([table.edges[0]?.pending, table.edges[0]?.readBudget.usedBytes], [0, 0]);
+});
+
+test("an item has 400 KB as DynamoDB counts them, however large its JSON is", SLOW, async () => {
+  const table = new SimTable();
+  const itemOf = (length: number, element: object) => ({ ...keyOf("a"), l: { L: Array(length).fill(element) } });
+  const largest = itemOf(400 * 1024 - 7, { S: "" });
+  await table.put(largest);
+  assert.equal((await table.pages("Scan"))[0]?.[0]?.l?.L?.length, largest.l.L.length);
+  assert.match((await table.send("UpdateItem", add("a"))).message ?? "", /maximum allowed size$/);
+  const zeros = await table.send("PutItem", { Item: itemOf(32_000, { N: "1E125" }) });
+  assert.match(zeros.message ?? "", /its JSON has \d+ bytes.*stateBytesMax is 4194304/);
+});
+
+test("a transaction has 4 MB as DynamoDB counts them, in puts and in updates", SLOW, async () => {
+  const table = new SimTable({}, 1, { batchAnswerBytesMax: 2 ** 21 });
+  const bytes = { B: Buffer.alloc(400_000).toString("base64") };
+  const put = (pk: string) => ({ Put: { TableName, Item: { ...keyOf(pk), bytes } } });
+  const update = (pk: string) => ({ Update: add(pk) });
+  await table.put(put("10").Put.Item);
+  for (const write of [put, update]) {
+    const send = (count: number) =>
+      table.send("TransactWriteItems", { TransactItems: upTo(count).map((n) => write(`${n}`)) });
+    assert.deepEqual(await send(10), {});
+    assert.equal((await send(11)).message, "Transaction request cannot be larger than 4 MB");
+  }
+  assert.deepEqual(await Promise.all(["0", "9", "10"].map((pk) => countOf(table, pk))), [1, 1, Number.NaN]);
 });
 
 test("without a majority only reads that need not be consistent succeed", async () => {
