@@ -33,6 +33,11 @@ export function capacityFor(request: CapacityRequest, inTransaction?: Transactio
   return wantsCapacity(request) ? new Capacity(request.ReturnConsumedCapacity === "INDEXES", inTransaction) : undefined;
 }
 
+/** Rounds a size up to whole read units. */
+export function inReadUnits(bytes: number): number {
+  return Math.ceil(bytes / READ_UNIT_BYTES) * READ_UNIT_BYTES;
+}
+
 export function sizeOf(item: Item | undefined): number {
   return item === undefined ? 0 : itemBytes(item);
 }

@@ -4,16 +4,17 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { View } from "../../../core/crdt/lattice.js";
+import { membersParser } from "../../../util/json-members.js";
 import type { Edge } from "../../edge/edge.js";
 import { Claim } from "../../edge/read-budget.js";
-import { holds } from "../expressions/condition.js";
-import { project } from "../expressions/projection.js";
+import { attributesIn, holds } from "../expressions/condition.js";
+import { project, projectedNames } from "../expressions/projection.js";
 import { itemBytes } from "../values/size.js";
 import type { Item } from "../values/value.js";
-import { capacityFor } from "./capacity.js";
+import { capacityFor, inReadUnits } from "./capacity.js";
 import { jsonIn } from "./cells.js";
 import { throttled } from "./failures.js";
-import { keyAttributesOf, pick, projectedBy } from "./keys.js";
+import { keyAttributesOf, namesProjectedBy, pick, projectedBy } from "./keys.js";
 import type { Selection } from "./selection.js";
 
 /** Reads the next cells, at most `count` of them. */
@@ -53,19 +54,37 @@ export async function readPage({ limits, readBudget }: Edge, selection: Selectio
   }
 }
 
+/** Whether a local index with these attributes has to fetch each item from the table. */
+function needsMoreThan(names: readonly string[], { request, filter, projection }: Selection): boolean {
+  const needed = [...(filter ? attributesIn(filter) : []), ...(projection ? projectedNames(projection) : [])];
+  return request.Select === "ALL_ATTRIBUTES" || needed.some((name) => !names.includes(name));
+}
+
 class Page {
   scanned = 0;
   answerBytes = 0;
   private count = 0;
-  /** The size of the items as DynamoDB counts it, and as they are stored. */
-  private bytes = 0;
+  /** As DynamoDB counts them: the size of what the table or the index has of the items, and of those that were fetched. */
+  private entryBytes = 0;
+  private fetchedBytes = 0;
   private storedBytes = 0;
   private last: Item | undefined;
   private readonly items: string[] = [];
   private readonly limit: number;
+  private readonly fetches: boolean;
+  /** It is undefined if the page needs whole items. */
+  private readonly parseEntry: ((json: Uint8Array) => unknown) | undefined;
 
   constructor(private readonly selection: Selection) {
-    this.limit = selection.request.Limit ?? Number.POSITIVE_INFINITY;
+    const { request, table, index } = selection;
+    this.limit = request.Limit ?? Number.POSITIVE_INFINITY;
+    const names = index && index.projection.type !== "ALL" ? namesProjectedBy(table, index) : undefined;
+    this.fetches = names !== undefined && !index?.isGlobal && needsMoreThan(names, selection);
+    this.parseEntry = names === undefined || this.fetches ? undefined : membersParser(names);
+  }
+
+  private get bytes(): number {
+    return this.fetches ? inReadUnits(this.entryBytes) + this.fetchedBytes : this.entryBytes;
   }
 
   get isFull(): boolean {
@@ -81,23 +100,24 @@ class Page {
   }
 
   add(view: View): void {
-    const json = jsonIn(view);
-    if (json === undefined) return;
+    const stored = view.contents[0]?.value;
+    if (stored === undefined) return;
     const { request, table, index, filter, projection } = this.selection;
-    const item = JSON.parse(json) as Item;
+    const json = this.parseEntry ? undefined : jsonIn(view);
+    const item = (json === undefined ? this.parseEntry?.(stored) : JSON.parse(json)) as Item;
     const entry = index === undefined ? item : projectedBy(table, index, item);
-    // A local index fetches the attributes that it lacks from the table.
-    const visible = index?.isGlobal ? entry : item;
+    const visible = this.fetches ? item : entry;
     const selected = projection !== undefined || request.Select === "ALL_ATTRIBUTES" ? visible : entry;
     this.scanned++;
-    this.bytes += itemBytes(selected);
-    this.storedBytes += json.length;
+    this.entryBytes += itemBytes(entry);
+    if (this.fetches) this.fetchedBytes += inReadUnits(itemBytes(item));
+    this.storedBytes += stored.length;
     this.last = item;
     if (filter !== undefined && !holds(filter, visible)) return;
     this.count++;
     if (request.Select === "COUNT") return;
     const shown = projection === undefined ? selected : project(projection, selected);
-    const text = shown === item ? json : JSON.stringify(shown);
+    const text = shown === item && json !== undefined ? json : JSON.stringify(shown);
     this.items.push(text);
     this.answerBytes += text.length;
   }
@@ -105,11 +125,13 @@ class Page {
   answer(isCut: boolean): string {
     const { request, table, index, isConsistent } = this.selection;
     const keyNames = keyAttributesOf(table, index).map(({ name }) => name);
+    const capacity = capacityFor(request)?.addRead(table, this.entryBytes, isConsistent, index);
+    if (this.fetchedBytes > 0) capacity?.addRead(table, this.fetchedBytes, isConsistent);
     const rest = JSON.stringify({
       Count: this.count,
       ScannedCount: this.scanned,
       LastEvaluatedKey: isCut ? pick(this.last as Item, keyNames) : undefined,
-      ConsumedCapacity: capacityFor(request)?.addRead(table, this.bytes, isConsistent, index).reports()[0],
+      ConsumedCapacity: capacity?.reports()[0],
     });
     return request.Select === "COUNT" ? rest : `{"Items":[${this.items.join(",")}],${rest.slice(1)}`;
   }

@@ -154,3 +154,49 @@ test("a Query of a global index refuses a filter on an attribute that is not pro
     0,
   );
 });
+
+const KEYS_ONLY = { type: "KEYS_ONLY", attributes: [] } as const;
+const BY_SENT = { ...globalIndex("bySent", [PK], [{ name: "sent", type: "N" }]), projection: KEYS_ONLY };
+const mailOf = (pk: string, n: number, bytes: number): Item => ({
+  body: { S: "x".repeat(bytes) },
+  ...keyOf(pk, n),
+  sent: { N: `${n}` },
+});
+
+test("a page of a local index counts its entries, and each item that it fetches in whole units", async () => {
+  const table = new SimTable({ sortKey: SK, indexes: [{ ...BY_SENT, isGlobal: false }] });
+  await table.put(...upTo(4).flatMap((n) => [mailOf("large", n, 400_000), mailOf("small", n, 300)]));
+  for (const [pk, more, count, ofTable] of [
+    ["large", { ProjectionExpression: "sk" }, 4, 0],
+    ["large", { ProjectionExpression: "sk, absent" }, 3, 3 * 98],
+    ["small", { Select: "ALL_ATTRIBUTES" }, 4, 4],
+    ["small", { FilterExpression: "attribute_exists(body)", ConsistentRead: false }, 4, 2],
+    ["empty", { ProjectionExpression: "body" }, 0, 0],
+  ] as const) {
+    const request = { IndexName: "bySent", ConsistentRead: true, ReturnConsumedCapacity: "INDEXES", ...more };
+    const { Count, ConsumedCapacity } = await table.send("Query", { ...request, ...where("pk = :0", { S: pk }) });
+    const ofIndex = request.ConsistentRead ? 1 : 0.5;
+    assert.equal(Count, count);
+    assert.deepEqual(ConsumedCapacity, {
+      TableName,
+      CapacityUnits: ofTable + ofIndex,
+      Table: { CapacityUnits: ofTable },
+      LocalSecondaryIndexes: { bySent: { CapacityUnits: ofIndex } },
+    });
+  }
+});
+
+test("a Query of an index parses no attribute that the index leaves out", async (context) => {
+  const table = new SimTable({
+    sortKey: SK,
+    indexes: [BY_SENT, { ...BY_SENT, name: "local", storedName: "local", isGlobal: false }],
+  });
+  await table.put(mailOf("k", 1, 2000));
+  table.cluster.run(1000);
+  const parse = context.mock.method(JSON, "parse");
+  for (const IndexName of ["bySent", "local"]) {
+    const { Items } = await table.send("Query", { IndexName, ...where("pk = :0", { S: "k" }) });
+    assert.deepEqual(Items, [{ ...keyOf("k", 1), sent: { N: "1" } }]);
+  }
+  assert.equal(parse.mock.calls.filter((call) => call.arguments[0].includes("xxx")).length, 0);
+});
