@@ -6,6 +6,7 @@ import { after, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import {
   CreateTableCommand,
+  DescribeTableCommand,
   DynamoDBClient,
   type KeySchemaElement,
   type TransactionCanceledException,
@@ -256,6 +257,21 @@ test("transfers through three nodes count once each, and keep their sum, while a
     accounts.map(({ balance }) => balance),
   );
   assert.ok(accounts.every(({ balance }) => balance >= 0) && accounts.some(({ balance }) => balance !== 20));
+});
+
+test("an index stays ACTIVE while the node that was killed comes back with a new disk", async () => {
+  await cluster.wipe("n3");
+  let isStarting = true;
+  const started = cluster.start("n3").finally(() => {
+    isStarting = false;
+  });
+  const statuses = new Set<string | undefined>();
+  for (const deadline = new Deadline(); isStarting; deadline.check()) {
+    const { Table } = await (clients[1] as DynamoDBDocument).send(new DescribeTableCommand({ TableName }));
+    statuses.add(Table?.GlobalSecondaryIndexes?.[0]?.IndexStatus);
+  }
+  await started;
+  assert.deepEqual([...statuses], ["ACTIVE"]);
 });
 
 function isFailedCondition(error: unknown): boolean {

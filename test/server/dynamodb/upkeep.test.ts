@@ -1,15 +1,17 @@
 /** The life of tables and their upkeep, on three simulated nodes. */
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ClusterLogApi } from "../../../src/core/cluster-log/log-api.js";
+import { IndexUpkeep } from "../../../src/core/indexes/index-upkeep.js";
 import type { Layout } from "../../../src/core/ring/layout.js";
 import { stagedLayout } from "../../../src/core/ring/staging.js";
 import { RequestCall } from "../../../src/server/dynamodb/call.js";
 import { itemOperations } from "../../../src/server/dynamodb/items/operations.js";
 import type { Input, Operation } from "../../../src/server/dynamodb/operation.js";
 import { validate } from "../../../src/server/dynamodb/shapes.js";
+import { BuiltIndexes } from "../../../src/server/dynamodb/tables/built-indexes.js";
 import { TableCache } from "../../../src/server/dynamodb/tables/cache.js";
 import { Catalog } from "../../../src/server/dynamodb/tables/catalog.js";
 import { created, withTimeToLive } from "../../../src/server/dynamodb/tables/changes.js";
@@ -60,11 +62,11 @@ function seatAt(cluster: SimCluster, id: string) {
 type Seat = ReturnType<typeof seatAt>;
 
 /** A test during which simulated time passes whenever it waits. */
-function simulated(name: string, body: (seats: [Seat, Seat, Seat], cluster: SimCluster) => Promise<void>): void {
-  test(name, async () => {
+function simulated(name: string, body: (seats: [Seat, Seat, Seat], cluster: SimCluster, context: TestContext) => Promise<void>): void {
+  test(name, async (context) => {
     const cluster = new SimCluster({ seed: 1, nodes: 3, partitions: 2, hasLog: true, newCluster: true });
     cluster.startAll(3000);
-    const ended = body(cluster.ids.map((id) => seatAt(cluster, id)) as [Seat, Seat, Seat], cluster);
+    const ended = body(cluster.ids.map((id) => seatAt(cluster, id)) as [Seat, Seat, Seat], cluster, context);
     for (const deadline = new Deadline(); await Promise.race([ended, nextTurn(true)]); deadline.check()) cluster.run(5);
   });
 }
@@ -138,6 +140,24 @@ simulated("a node that has read an outdated definition does not undo a later one
   };
   await n1.tables.settle(catalog, TableName);
   assert.equal(localState(n1.edge).revision, revision);
+});
+
+simulated("an index counts as built while it answers, and from then on", async ([n1, , n3], cluster, context) => {
+  const table = definitionOf(TableName, WITH_INDEX);
+  await n1.tables.create(table);
+  cluster.run(3000);
+  const name = table.indexes[0]?.storedName;
+  // This is what the survey reports as long as any node builds.
+  const survey = { indexes: async () => ({ indexes: [{ name, state: "building" }], missing: [] }) as never };
+  const building = new Set(["n3"]);
+  context.mock.method(IndexUpkeep.prototype, "isBuilt", function (this: { parts: { ring: { self: string } } }) {
+    return !building.has(this.parts.ring.self);
+  });
+  const built = new BuiltIndexes(survey);
+  assert.deepEqual(await built.unbuiltOf(n3.edge, table), []);
+  building.add("n2");
+  assert.deepEqual(await new BuiltIndexes(survey).unbuiltOf(n1.edge, table), [name]);
+  assert.deepEqual(await built.unbuiltOf(n3.edge, table), []);
 });
 
 simulated(

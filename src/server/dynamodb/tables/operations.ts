@@ -11,6 +11,7 @@ import type { Input } from "../operation.js";
 import { type Shape, validate } from "../shapes.js";
 import { onlyForStandIn } from "../unsupported.js";
 import { targetOf } from "../wire.js";
+import { BuiltIndexes } from "./built-indexes.js";
 import { currentTable } from "./cache.js";
 import { Catalog } from "./catalog.js";
 import { created, tagged, untagged, updated, withTimeToLive } from "./changes.js";
@@ -36,6 +37,7 @@ const LIMITS = {
 
 export function tableOperations(survey: Survey): Record<string, TableOperation> {
   const estimates = new Sizes();
+  const built = new BuiltIndexes(survey);
   return {
     async CreateTable(input, call) {
       const request = named(requests.CREATE_TABLE, input);
@@ -46,13 +48,13 @@ export function tableOperations(survey: Survey): Record<string, TableOperation> 
       if (phaseOf(localState(call.edge), table) === "new") {
         return { TableDescription: descriptionOf(table, { status: "CREATING", unbuilt: [] }) };
       }
-      return { TableDescription: await describedSoon(survey, table) };
+      return { TableDescription: await describedSoon(built, call, table) };
     },
     async UpdateTable(input, call) {
       const request = named(requests.UPDATE_TABLE, input);
       checkStreamAndEncryption(call, request);
       const table = await change(call, request.TableName, (before) => updated(before, request, call.edge.wallMs()));
-      return { TableDescription: await describedSoon(survey, table) };
+      return { TableDescription: await describedSoon(built, call, table) };
     },
     async DeleteTable(input, call) {
       const { TableName } = named(requests.ONE_TABLE, input);
@@ -61,7 +63,7 @@ export function tableOperations(survey: Survey): Record<string, TableOperation> 
     },
     async DescribeTable(input, call) {
       const table = await visibleTable(call, named(requests.ONE_TABLE, input).TableName);
-      const [condition, sizes] = await Promise.all([conditionOf(survey, table), estimates.of(call.edge, table)]);
+      const [condition, sizes] = await Promise.all([conditionOf(built, call, table), estimates.of(call.edge, table)]);
       return { Table: descriptionOf(table, { ...condition, sizes }) };
     },
     ListTables: listTables,
@@ -183,20 +185,18 @@ async function continuousBackups(call: RequestCall, name: string, use: typeof vi
   return { ContinuousBackupsDescription: continuousBackupsOf(table, call.edge.wallMs()) };
 }
 
-async function conditionOf(survey: Survey, { bucket, indexes }: Definition): Promise<Condition> {
-  const reports = indexes.length === 0 ? [] : (await survey.indexes(bucket)).indexes;
-  const built = reports.flatMap(({ name, state }) => (state === "built" ? name : []));
-  const unbuilt = indexes.filter(({ storedName }) => !built.includes(storedName));
+async function conditionOf(built: BuiltIndexes, { edge }: RequestCall, table: Definition): Promise<Condition> {
+  const unbuilt = await built.unbuiltOf(edge, table);
   // A local index has no status of its own.
-  const status = unbuilt.every(({ isGlobal }) => isGlobal) ? "ACTIVE" : "CREATING";
-  return { status, unbuilt: unbuilt.map(({ storedName }) => storedName) };
+  const isCreating = table.indexes.some(({ storedName, isGlobal }) => !isGlobal && unbuilt.includes(storedName));
+  return { status: isCreating ? "CREATING" : "ACTIVE", unbuilt };
 }
 
 /** Gives new indexes a moment to be built. That spares the SDKs' waiters their pause of 20 seconds. */
-async function describedSoon(survey: Survey, table: Definition): Promise<object> {
+async function describedSoon(built: BuiltIndexes, call: RequestCall, table: Definition): Promise<object> {
   const untilMs = performance.now() + BUILD_WAIT_MS;
   for (let pauseMs = 5; ; pauseMs *= 2) {
-    const condition = await conditionOf(survey, table);
+    const condition = await conditionOf(built, call, table);
     if (condition.unbuilt.length === 0 || performance.now() + pauseMs > untilMs) return descriptionOf(table, condition);
     await sleep(pauseMs);
   }
