@@ -8,18 +8,24 @@ import { IndexUpkeep } from "../../../src/core/indexes/index-upkeep.js";
 import type { Layout } from "../../../src/core/ring/layout.js";
 import { stagedLayout } from "../../../src/core/ring/staging.js";
 import { RequestCall } from "../../../src/server/dynamodb/call.js";
+import { addressOfItem } from "../../../src/server/dynamodb/items/keys.js";
 import { itemOperations } from "../../../src/server/dynamodb/items/operations.js";
+import { tokenOfCell } from "../../../src/server/dynamodb/items/sources.js";
 import type { Input, Operation } from "../../../src/server/dynamodb/operation.js";
 import { validate } from "../../../src/server/dynamodb/shapes.js";
 import { BuiltIndexes } from "../../../src/server/dynamodb/tables/built-indexes.js";
 import { TableCache } from "../../../src/server/dynamodb/tables/cache.js";
 import { Catalog } from "../../../src/server/dynamodb/tables/catalog.js";
 import { created, withTimeToLive } from "../../../src/server/dynamodb/tables/changes.js";
+import type { Definition } from "../../../src/server/dynamodb/tables/definition.js";
 import { Lifecycle } from "../../../src/server/dynamodb/tables/lifecycle.js";
 import { isSettled, localState, unlessRefused } from "../../../src/server/dynamodb/tables/logged.js";
 import { CREATE_TABLE } from "../../../src/server/dynamodb/tables/requests.js";
 import { Sizes } from "../../../src/server/dynamodb/tables/sizes.js";
+import { type Sample, Tally } from "../../../src/server/dynamodb/tables/tally.js";
 import { Upkeep } from "../../../src/server/dynamodb/tables/upkeep.js";
+import { itemBytes } from "../../../src/server/dynamodb/values/size.js";
+import type { Item } from "../../../src/server/dynamodb/values/value.js";
 import { Edge } from "../../../src/server/edge/edge.js";
 import type { ReportSource } from "../../../src/server/edge/report-source.js";
 import type { ReadableMeter } from "../../../src/server/edge/request-sampler.js";
@@ -27,8 +33,8 @@ import type { HttpRequest } from "../../../src/server/http/server/http-call.js";
 import { decide } from "../../../src/server/layout/deciding.js";
 import { SimMeter } from "../../../src/sim/meter.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
-import { Deadline } from "../../eventually.js";
-import { tableNamed, WITH_INDEX } from "./tables-harness.js";
+import { Deadline, eventually } from "../../eventually.js";
+import { defined, keySchema, tableNamed, WITH_INDEX } from "./tables-harness.js";
 
 const NOW = 1_800_000_000;
 const TableName = "Orders";
@@ -61,8 +67,17 @@ function seatAt(cluster: SimCluster, id: string) {
 }
 type Seat = ReturnType<typeof seatAt>;
 
+/** On a busy machine the first description may come before the end of the count. */
+function sizesOf({ edge }: Seat, table: Definition, sample?: Sample) {
+  const sizes = new Sizes(sample);
+  return eventually(() => sizes.of(edge, table), Boolean);
+}
+
 /** A test during which simulated time passes whenever it waits. */
-function simulated(name: string, body: (seats: [Seat, Seat, Seat], cluster: SimCluster, context: TestContext) => Promise<void>): void {
+function simulated(
+  name: string,
+  body: (seats: [Seat, Seat, Seat], cluster: SimCluster, context: TestContext) => Promise<void>,
+): void {
   test(name, async (context) => {
     const cluster = new SimCluster({ seed: 1, nodes: 3, partitions: 2, hasLog: true, newCluster: true });
     cluster.startAll(3000);
@@ -142,6 +157,35 @@ simulated("a node that has read an outdated definition does not undo a later one
   assert.equal(localState(n1.edge).revision, revision);
 });
 
+simulated("a table is counted whole while one item collection outweighs its sample", async ([n1]) => {
+  const keys = { KeySchema: keySchema("id", "n"), ...defined({ id: "S", n: "N", color: "S" }) };
+  const table = definitionOf(TableName, { ...WITH_INDEX, ...keys });
+  await n1.tables.create(table);
+  const items = Array.from({ length: 150 }, (_, n) => ({
+    id: { S: n < 120 ? "room189" : `room${n}` },
+    n: { N: `${n}` },
+    ...(n === 77 && { color: { S: "red" }, body: { S: "x".repeat(20_000) } }),
+  }));
+  await Promise.all(items.map((Item) => n1.ask("PutItem", { TableName, Item })));
+  const sizes = await sizesOf(n1, table, { items: 10, bytes: 1000 });
+  assert.deepEqual(Object.fromEntries(sizes ?? []), {
+    "": { items: 150, bytes: items.reduce((sum, item) => sum + itemBytes(item), 0) },
+    byColor: { items: 1, bytes: itemBytes(items[77] as Item) },
+  });
+});
+
+test("the first items of a table with many partition keys tell its size", () => {
+  const table = definitionOf(TableName);
+  const tokenOf = (item: Item) => tokenOfCell(addressOfItem(table, item));
+  const items = Array.from({ length: 2000 }, (_, n) => ({ id: { S: `${1000 + n}` } }));
+  const tally = new Tally(table);
+  for (const item of items.sort((a, b) => Number(tokenOf(a) - tokenOf(b))))
+    if (!tally.isEnough({ items: 100, bytes: 1e6 })) tally.add(item);
+  assert.equal(tally.scaledBy(1).get("")?.items, 100);
+  const { items: count = 0, bytes = 0 } = tally.estimate()?.get("") ?? {};
+  assert.ok(count > 1500 && count < 2500 && Math.round(bytes / count) === 6, `${count} items, ${bytes} bytes`);
+});
+
 simulated("an index counts as built while it answers, and from then on", async ([n1, , n3], cluster, context) => {
   const table = definitionOf(TableName, WITH_INDEX);
   await n1.tables.create(table);
@@ -174,7 +218,7 @@ simulated(
     const kept = { ancient: { N: String(NOW - 6 * 365 * 86_400) }, future, renewed: past, text: { S: past.N } };
     for (const [id, time] of Object.entries(kept)) await put(id, time);
     await Promise.all(Array.from({ length: 105 }, (_, index) => put(`due${index}`, past)));
-    const sizes = await new Sizes().of(n2.edge, table);
+    const sizes = await sizesOf(n2, table);
     assert.deepEqual([sizes?.get("")?.items, sizes?.get("byColor")?.items], [109, 0]);
     await n2.tables.change(TableName, (each) => withTimeToLive(each, "ends.at", true));
     cluster.run(3000);

@@ -5,7 +5,7 @@ import type { ListOutcome, ListPosition } from "../../../core/coordinator/list.j
 import type { RangeOutcome } from "../../../core/coordinator/range.js";
 import type { FindOutcome } from "../../../core/indexes/find.js";
 import type { IndexQuery } from "../../../core/indexes/terms.js";
-import { orderedToken, positionAfter } from "../../../core/replica/rows.js";
+import { orderedToken, positionAfter, TOKEN_MAX } from "../../../core/replica/rows.js";
 import { compareBytes, NO_BYTES, utf8 } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { invalid } from "../errors.js";
@@ -29,6 +29,7 @@ export interface TokenRange {
   readonly to: bigint;
 }
 
+export const ALL_TOKENS: TokenRange = { from: 0n, to: TOKEN_MAX + 1n };
 export const NO_ITEMS: Source = async () => ({ views: [], hasMore: false });
 
 export function tokenOfCell({ key }: Cell): bigint {
@@ -92,7 +93,11 @@ export function indexSource(
   };
 }
 
-export function listingSource(cells: Cells, { table, start, isConsistent }: Selection, tokens: TokenRange): Source {
+export function listingSource(
+  cells: Cells,
+  { table, start, isConsistent }: Pick<Selection, "table" | "start" | "isConsistent">,
+  tokens: TokenRange,
+): Source {
   const { bucket } = table;
   let after: ListPosition | undefined = start
     ? { token: tokenOfCell(start), key: start.key, sort: positionAfter(start.sort) }

@@ -3,9 +3,9 @@
  */
 
 import { type Capacities, type Definition, type IndexDefinition, keyAttributesOf } from "./definition.js";
-import type { TableSizes } from "./sizes.js";
 import { inertDescription } from "./stand-in.js";
 import type { KeyAttribute } from "./table.js";
+import type { TableSizes } from "./tally.js";
 
 /** The warm throughput that DynamoDB reports for a new table which is billed per request. */
 const ON_DEMAND_UNITS = { ReadCapacityUnits: 12_000, WriteCapacityUnits: 4000 };

@@ -1,63 +1,81 @@
 /**
- * The number of items and bytes in tables and their indexes. Nothing counts them, so they are estimated: items lie in the
- * order of their tokens, and the first ones show how densely. Small tables get exact figures.
+ * The number of items and bytes in tables and their indexes. Nothing keeps these figures, so a node that is asked for them
+ * reads the table in the background. A small sample would not do, because one item collection, a few large items or a
+ * sparse index can decide them.
  *
- * DynamoDB renews these figures every six hours, so programs do not rely on them. Waiters and mappers describe a table
- * often, above all a new one, and most of those requests must not pay for a sample.
+ * DynamoDB renews these figures every six hours, so they may be late. Waiters and mappers describe a table often, above
+ * all a new one, and most of those requests must not pay for a count.
  */
-import type { ListOutcome } from "../../../core/coordinator/list.js";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Edge } from "../../edge/edge.js";
 import { Cells, itemIn } from "../items/cells.js";
-import { projectedBy, tupleIn } from "../items/keys.js";
-import { itemBytes } from "../values/size.js";
-import type { Item } from "../values/value.js";
+import { ALL_TOKENS, listingSource } from "../items/sources.js";
 import type { Definition } from "./definition.js";
+import { type Sample, type TableSizes, Tally } from "./tally.js";
 
-const AGE_MS_MAX = 60_000;
-const LISTED_MAX = 1000;
-const SAMPLED_MAX = 50;
-const TOKENS = 2 ** 64;
+/** The age below which a table is not counted, and the shortest time between two counts. */
+const FRESH_MS = 60_000;
+/** A description waits so long for a count that has just begun, which runs at full speed meanwhile. */
+const WAIT_MS = 2000;
+/** After that, all counts together work for about one part in so many of the time. A table rests so many times as long as its count took. */
+const PACE = 10;
+const SAMPLE: Sample = { items: 100_000, bytes: 100 * 1024 * 1024 };
+const BATCH_BYTES = 1024 * 1024;
+const BATCH_ITEMS = { first: 25, max: 500 };
 
-/** By the name of an index, and under "" for the table. */
-export type TableSizes = ReadonlyMap<string, { readonly items: number; readonly bytes: number }>;
-
-export class Sizes {
-  private readonly known = new Map<string, { atMs: number; sizes: Promise<TableSizes | undefined> }>();
-
-  /** The sizes, or undefined if the table is new or cannot be read now. */
-  async of(edge: Edge, table: Definition): Promise<TableSizes | undefined> {
-    const atMs = edge.wallMs();
-    for (const [bucket, each] of this.known) if (Math.abs(atMs - each.atMs) > AGE_MS_MAX) this.known.delete(bucket);
-    if (atMs - table.createdMs < AGE_MS_MAX) return undefined;
-    const entry = this.known.get(table.bucket) ?? { atMs, sizes: estimate(edge, table).catch(() => undefined) };
-    this.known.set(table.bucket, entry);
-    return entry.sizes;
-  }
+interface Count {
+  readonly tally: Tally;
+  /** The figures of the last count that has reached its end. */
+  sizes: TableSizes | undefined;
+  dueMs: number;
+  waited?: Promise<void>;
 }
 
-async function estimate(edge: Edge, table: Definition): Promise<TableSizes> {
-  const { bucket } = table;
-  const cells = new Cells(edge);
-  const { keys, sorts, next } = await cells.page<ListOutcome>(bucket, false, (options, done) =>
-    edge.reads.list({ ...options, after: undefined, keysMax: LISTED_MAX, isOfCells: true }, done),
-  );
-  const stride = Math.ceil(keys.length / SAMPLED_MAX);
-  const chosen = keys.flatMap((key, at) => (at % stride === 0 ? { bucket, key, sort: sorts?.[at] as Uint8Array } : []));
-  const sample = (await cells.readMany(chosen, () => false)).flatMap<Item>(
-    (read) => (read.ok && itemIn(read.view)) || [],
-  );
-  const listedShare = next === undefined ? 1 : (Number(next.token) + 1) / TOKENS;
-  const weight = keys.length / listedShare / Math.max(1, sample.length);
-  const sizeOf = (items: readonly Item[]) => ({
-    items: Math.round(weight * items.length),
-    bytes: Math.round(weight * items.reduce((sum, item) => sum + itemBytes(item), 0)),
-  });
-  const sizes = new Map([["", sizeOf(sample)]]);
-  for (const index of table.indexes) {
-    sizes.set(
-      index.name,
-      sizeOf(sample.flatMap<Item>((item) => (tupleIn(index, item) ? projectedBy(table, index, item) : []))),
-    );
+export class Sizes {
+  /** By the table's bucket. */
+  private readonly counts = new Map<string, Count>();
+  private running = 0;
+
+  constructor(private readonly sample: Sample = SAMPLE) {}
+
+  /** The sizes, or undefined if they are not known yet. */
+  async of(edge: Edge, table: Definition): Promise<TableSizes | undefined> {
+    for (const bucket of this.counts.keys()) if (!edge.config.buckets.has(bucket)) this.counts.delete(bucket);
+    if (edge.wallMs() - table.createdMs < FRESH_MS) return undefined;
+    let count = this.counts.get(table.bucket);
+    if (count === undefined || count.dueMs < performance.now()) {
+      count = { tally: new Tally(table), sizes: count?.sizes, dueMs: Number.POSITIVE_INFINITY };
+      count.waited = Promise.race([this.run(edge, count), sleep(WAIT_MS, undefined, { ref: false })]);
+      this.counts.set(table.bucket, count);
+    }
+    await count.waited;
+    return count.sizes ?? count.tally.estimate();
   }
-  return sizes;
+
+  /** If the table cannot be read now, it keeps its figures until the next count. */
+  private async run(edge: Edge, count: Count): Promise<void> {
+    const startedMs = performance.now();
+    this.running++;
+    count.sizes = (await this.read(edge, count.tally, startedMs + WAIT_MS).catch(() => undefined)) ?? count.sizes;
+    this.running--;
+    const endedMs = performance.now();
+    count.dueMs = endedMs + Math.max(FRESH_MS, PACE * (endedMs - startedMs));
+  }
+
+  private async read(edge: Edge, tally: Tally, hurriesUntilMs: number): Promise<TableSizes | undefined> {
+    const cells = new Cells(edge);
+    const source = listingSource(cells, { table: tally.table, start: undefined, isConsistent: false }, ALL_TOKENS);
+    for (let wanted = BATCH_ITEMS.first; !edge.draining; ) {
+      const begunMs = performance.now();
+      const { views, hasMore } = await source(Math.min(wanted, edge.limits.listKeysMax));
+      await Promise.all(views.map((view) => cells.slices.run(() => tally.add(itemIn(view)))));
+      if (!hasMore) return tally.scaledBy(1);
+      if (tally.isEnough(this.sample)) return tally.estimate();
+      wanted = Math.min(BATCH_ITEMS.max, 2 * wanted, Math.ceil(BATCH_BYTES / tally.meanBytes));
+      const endedMs = performance.now();
+      const pauseMs = endedMs < hurriesUntilMs ? 0 : (endedMs - begunMs) * (PACE * this.running - 1);
+      await sleep(pauseMs, undefined, { ref: false });
+    }
+    return undefined;
+  }
 }
