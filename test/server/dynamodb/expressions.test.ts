@@ -88,6 +88,7 @@ const TRUE = [
   "begins_with(s, :a) AND begins_with(b, :byte)",
   "contains(s, :a) AND contains(ss, :a) AND contains(l, n) AND contains(b, :byte)",
   "attribute_type(ss, :type) AND attribute_exists(m.l)",
+  "NOT attribute_type(n, s)",
   "attribute_not_exists(#proto) AND attribute_not_exists(m.toString) AND attribute_not_exists(s[0])",
 ];
 const FALSE = [
@@ -166,6 +167,7 @@ const UPDATES: Readonly<Record<string, object>> = {
   "SET n = s, s = n": { n: ITEM.s, s: ITEM.n },
   "set x = if_not_exists(x, :10) - n, n = (n + :1)": { x: N(8), n: N(3) },
   "SET l = list_append(:list, if_not_exists(l, gone))": { l: L(9, 1, 2, 3) },
+  "SET l = list_append(list_append(:list, l), :list)": { l: L(9, 1, 2, 3, 9) },
   "REMOVE l[0], l[2], l[3] SET l[10] = :1, l[9] = :3, l[1] = :10": { l: L(10, 3, 1) },
   "REMOVE gone, m.l ADD m.n :2, x :1, ss :bc": { m: { M: { n: N(3) } }, x: N(1), ss: { SS: ["a", "b", "c"] } },
   "DELETE ss :bc, gone :bc": { ss: { SS: ["a"] } },

@@ -56,6 +56,11 @@ test("refusals have DynamoDB's form, whichever part of the server makes them", a
   for (const body of ["", "{", "[]", "null"]) assert.match(await db.result("GetItem", body), /^Serialization/);
   assert.match(await db.result("PutItem", " ".repeat(2 ** 23 + 1)), /^Validation.*the limit is 8388608/);
   assert.match(await db.result("DeleteTable", { TableName }), /^AccessDenied.*nodes\[\].admin/);
+  assert.match(await db.result("UpdateContinuousBackups", recovery(true)), /^Validation.*standIn: true/);
+  const standIn = await startEdge({ node: { admin: 0 }, isStandIn: true });
+  context.after(() => standIn.stop());
+  const atStandIn = new RawDynamo(`http://127.0.0.1:${standIn.server.port}`);
+  assert.match(await atStandIn.result("UpdateContinuousBackups", recovery(true)), /^AccessDenied.*nodes\[\].admin/);
   const page = new RawDynamo(url, { origin: "https://other.example" });
   assert.match(await page.result("DescribeLimits"), /^AccessDenied.*allowedOrigins/);
   assert.equal(await db.result("DescribeLimits"), "ok", "no refused request is still counted");
@@ -124,7 +129,7 @@ test("a table is created, changed and deleted, and a new one of its name is empt
     LastEvaluatedTableName: TableName,
   });
   assert.deepEqual(await db.ok("ListTables", { ExclusiveStartTableName: TableName }), { TableNames: [longest] });
-  const Tags = ["a", "b", "__proto__"].map((Key) => ({ Key, Value: "1" }));
+  const Tags = ["a", "b", "__proto__"].map((Key) => ({ Key, Value: "shop, (west)" }));
   await Promise.all(Tags.map((tag) => db.ok("TagResource", { ResourceArn, Tags: [tag] })));
   await db.ok("UntagResource", { ResourceArn, TagKeys: ["old"] });
   assert.deepEqual(new Set((await db.ok("ListTagsOfResource", { ResourceArn })).Tags), new Set(Tags));
@@ -288,7 +293,10 @@ test("a table outlasts a move and a restore, and its items expire without any re
   context.after(() => cluster.stop());
   const first = new RawDynamo(cluster.urls[0] as string);
   const kept = { ...Key, color: { S: "red" } };
-  await first.ok("CreateTable", tableNamed(TableName, { ...WITH_INDEX, ...STREAM, SSESpecification: { Enabled: true } }));
+  await first.ok(
+    "CreateTable",
+    tableNamed(TableName, { ...WITH_INDEX, ...STREAM, SSESpecification: { Enabled: true } }),
+  );
   await first.ok("UpdateContinuousBackups", recovery(true));
   await first.ok("PutItem", { TableName, Item: kept });
   await first.ok("UpdateTimeToLive", { TableName, TimeToLiveSpecification: { AttributeName: "ends", Enabled: true } });
@@ -306,7 +314,15 @@ test("a table outlasts a move and a restore, and its items expire without any re
       .Table;
     const [{ IndexName, KeySchema: indexKeys, Projection }] = GlobalSecondaryIndexes;
     const timeToLive = await db.ok("DescribeTimeToLive", { TableName });
-    return { KeySchema, AttributeDefinitions, IndexName, indexKeys, Projection, timeToLive, declared: await declaredAt(db) };
+    return {
+      KeySchema,
+      AttributeDefinitions,
+      IndexName,
+      indexKeys,
+      Projection,
+      timeToLive,
+      declared: await declaredAt(db),
+    };
   };
   const [original, ofCluster] = [await definition(), awsCalls((await run("export", TableName)).stderr)];
   await db.ok("DeleteTable", { TableName });
