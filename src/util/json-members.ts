@@ -6,29 +6,29 @@ import { tryParseJson } from "./exact-json.js";
 
 /** Below this length, `JSON.parse` of the whole object is as fast as a search. */
 const SEARCHED_BYTES_MIN = 1024;
+/** The native search is far faster than a loop, but a call of it costs as much as a loop over so many bytes. */
+const LOOPED_BYTES = 64;
 const QUOTE = 0x22;
 const COMMA = 0x2c;
 const BACKSLASH = 0x5c;
 const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 
 /**
- * Returns a function that parses at least the members with these names. Its argument is an object as `JSON.stringify`
- * writes it. Other bytes give a wrong result or undefined, but no exception.
+ * Parses at least the members with these names, of an object as `JSON.stringify` writes it. Other bytes give a wrong
+ * result or undefined, but no exception.
  */
-export function membersParser(names: readonly string[]): (json: Uint8Array) => unknown {
+export function parseMembers(json: Uint8Array, names: readonly string[]): unknown {
+  const bytes = asBuffer(json);
+  if (bytes.length < SEARCHED_BYTES_MIN) return tryParseJson(bytes.toString());
   const wanted = new Set(names.map((name) => JSON.stringify(name)));
-  return (json) => {
-    const bytes = asBuffer(json);
-    if (bytes.length < SEARCHED_BYTES_MIN) return tryParseJson(bytes.toString());
-    const members: string[] = [];
-    for (let start = 1; start < bytes.length && members.length < wanted.size; ) {
-      const colon = endOfString(bytes, start) + 1;
-      const end = endOfValue(bytes, colon);
-      if (wanted.has(bytes.toString("utf8", start, colon))) members.push(bytes.toString("utf8", start, end));
-      start = end + 1;
-    }
-    return tryParseJson(`{${members.join(",")}}`);
-  };
+  const members: string[] = [];
+  for (let start = 1; start < bytes.length && members.length < wanted.size; ) {
+    const colon = endOfString(bytes, start) + 1;
+    const end = endOfValue(bytes, colon);
+    if (wanted.has(bytes.toString("utf8", start, colon))) members.push(bytes.toString("utf8", start, end));
+    start = end + 1;
+  }
+  return tryParseJson(`{${members.join(",")}}`);
 }
 
 /** The place of the comma or the bracket that follows a value. */
@@ -42,9 +42,6 @@ function endOfValue(bytes: Buffer, start: number): number {
   }
   return at;
 }
-
-/** The native search is far faster than a loop, but a call of it costs as much as a loop over so many bytes. */
-const LOOPED_BYTES = 64;
 
 /** The place of the quote that closes the string which begins at `start`. */
 function endOfString(bytes: Buffer, start: number): number {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { membersParser } from "../../src/util/json-members.js";
+import { parseMembers } from "../../src/util/json-members.js";
 import { pick, SeededRandom } from "../../src/util/seeded-random.js";
 import { SEED } from "../seed.js";
 
@@ -22,7 +22,7 @@ test("the members of a large object are those that JSON.parse finds, and broken 
     const names = some(() => pick(random, NAMES));
     const json = Buffer.from(JSON.stringify(object));
     const wanted = Object.entries(object).filter(([name]) => names.includes(name));
-    assert.deepEqual(membersParser(names)(json), Object.fromEntries(wanted));
-    assert.doesNotThrow(() => membersParser(names)(json.subarray(round % 7, json.length - round)));
+    assert.deepEqual(parseMembers(json, names), Object.fromEntries(wanted));
+    assert.doesNotThrow(() => parseMembers(json.subarray(round % 7, json.length - round), names));
   }
 });

@@ -14,7 +14,6 @@
  */
 
 import { compareBytes } from "../../util/bytes.js";
-import { membersParser } from "../../util/json-members.js";
 import { RequestTime } from "../../util/request-time.js";
 import { batch } from "../coordinator/batch.js";
 import {
@@ -34,7 +33,7 @@ import { keyOfRow, positionAfter, sortOfRow } from "../replica/rows.js";
 import { publicNameOf } from "../ring/generations.js";
 import type { IndexEntries, KeptIndex } from "./index-entries.js";
 import { type Candidate, type IndexScanParts, type JoinedEntries, scanIndex } from "./index-scan.js";
-import { boundsOf, type IndexQuery, jsonOfContent, matches, type TermBounds, termOf } from "./terms.js";
+import { boundsOf, type IndexQuery, jsonFor, matches, type TermBounds, termOf } from "./terms.js";
 import { type Tuple, tuplesOf } from "./tuples.js";
 
 export interface FindParts extends IndexScanParts {
@@ -91,17 +90,9 @@ export function find(parts: FindParts, request: FindRequest, done: (outcome: Fin
   new FindPath(parts, after ? { ...request, after } : request, index, done).nextRound();
 }
 
-/** Only tables have typed fields. Nodes write the JSON of their items, so the fields can be found without parsing the rest. */
-function parserFor({ parsedFields }: KeptIndex): (content: Content) => unknown {
-  if (parsedFields.some(({ type }) => type === undefined)) return jsonOfContent;
-  const parse = membersParser(parsedFields.map(({ path }) => path[0] as string));
-  return ({ value }) => parse(value);
-}
-
 class FindPath {
   private readonly time: RequestTime;
   private readonly bounds: TermBounds;
-  private readonly jsonOf: (content: Content) => unknown;
   private readonly items: FoundItem[] = [];
   /** The last place that is done with. */
   private after: Uint8Array | undefined;
@@ -122,7 +113,6 @@ class FindPath {
   ) {
     this.time = new RequestTime(parts.clock, request.deadlineMs);
     this.bounds = boundsOf(index.parsedFields, request.query);
-    this.jsonOf = parserFor(index);
     this.after = request.after;
   }
 
@@ -198,7 +188,7 @@ class FindPath {
   private rankOf(term: Uint8Array, content: Content): "first" | "later" | "absent" {
     const { parsedFields } = this.index;
     const { query, isReverse } = this.request;
-    const tuples = tuplesOf(parsedFields, this.jsonOf(content));
+    const tuples = tuplesOf(parsedFields, jsonFor([this.index], content));
     if (typeof tuples === "string") return "absent";
     let isPresent = false;
     // Arrays are often sorted, and then this order meets an earlier term at once.

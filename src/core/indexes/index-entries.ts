@@ -22,7 +22,7 @@ import { unlessDamaged } from "../replica/damage.js";
 import { type Deriver, type RecordChange, stateInRecord } from "../replica/derived.js";
 import { bucketOfRow, encodeRecord, isRow, isSoundRecord, SPACE, stateOfRecord } from "../replica/rows.js";
 import { publicNameOf } from "../ring/generations.js";
-import { jsonOfContent, termLength, termOf } from "./terms.js";
+import { jsonFor, termLength, termOf } from "./terms.js";
 import { type NoTuple, tuplesOf } from "./tuples.js";
 import type { CountChange } from "./value-counts.js";
 
@@ -115,10 +115,11 @@ export class IndexEntries implements Deriver {
     if (this.pending.at(-1)?.batch !== batch) this.pending.push({ batch, changes: [] });
     if (!isRow(row)) return;
     const lattice = this.parts.latticeOf(bucket);
-    const newValues = valuesIn(lattice, change.after);
-    const oldValues = valuesIn(lattice, change.before());
+    const indexes = this.indexesOf(bucket);
+    const newValues = valuesIn(lattice, indexes, change.after);
+    const oldValues = valuesIn(lattice, indexes, change.before());
     const otherValues = lattice.tag === agreed.tag ? this.valuesBeside(change) : NONE;
-    for (const index of this.indexesOf(bucket)) {
+    for (const index of indexes) {
       const reasons: NoTuple[] = [];
       const newTerms = termsOf(index, newValues, reasons);
       if (!isAccepted) for (const reason of reasons) this.onNoTerm(index, reason);
@@ -181,7 +182,8 @@ export class IndexEntries implements Deriver {
   private latestValues(key: Uint8Array): readonly Value[] {
     const record = this.parts.world.storage.latest(key);
     if (record === undefined || (key[0] === SPACE.agreements && !isSoundRecord(key, record))) return NONE;
-    return valuesIn(this.parts.latticeOf(bucketOfRow(key)), stateInRecord(key, record));
+    const bucket = bucketOfRow(key);
+    return valuesIn(this.parts.latticeOf(bucket), this.indexesOf(bucket), stateInRecord(key, record));
   }
 
   private onNoTerm({ bucket, name }: KeptIndex, reason: NoTuple): void {
@@ -194,7 +196,7 @@ export class IndexEntries implements Deriver {
 }
 
 /** All values of an encoded state, also the expired ones: the entries must not depend on a clock. */
-function valuesIn(lattice: AnyLattice, state: Uint8Array | undefined): readonly Value[] {
+function valuesIn(lattice: AnyLattice, indexes: readonly KeptIndex[], state: Uint8Array | undefined): readonly Value[] {
   if (state === undefined || !INDEXED_TAGS.includes(lattice.tag)) return NONE;
   try {
     const decoded = lattice.decode(state);
@@ -204,7 +206,7 @@ function valuesIn(lattice: AnyLattice, state: Uint8Array | undefined): readonly 
     return (waiting === undefined ? contents : [...contents, waiting]).map((content) => {
       // The entry of an agreed value stays until the owners have agreed on its expiry, which deletes the value.
       const expiresAtMs = (lattice.tag === agreed.tag ? undefined : content.expiresAtMs) ?? Number.POSITIVE_INFINITY;
-      return { json: jsonOfContent(content), bytes: content.value.length, expiresAtMs };
+      return { json: jsonFor(indexes, content), bytes: content.value.length, expiresAtMs };
     });
   } catch (error) {
     if (!(error instanceof MalformedBytes)) throw error;

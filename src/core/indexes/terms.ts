@@ -21,6 +21,7 @@
 import { compareBytes, textOf, utf8, Writer } from "../../util/bytes.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { hash128 } from "../../util/hash.js";
+import { parseMembers } from "../../util/json-members.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { counted } from "../../util/words.js";
 import { fieldName, INDEX_FIELDS_MAX, type IndexField } from "../config/index-definition.js";
@@ -64,6 +65,19 @@ export const TERM_BYTES_MAX = INDEX_FIELDS_MAX * (1 + TEXT_BYTES_MAX + 1 + HASH_
 export function jsonOfContent({ contentType, value }: Pick<Content, "contentType" | "value">): unknown {
   const text = contentType === JSON_TYPE || essenceOf(contentType) === JSON_TYPE ? textOf(value) : undefined;
   return text === undefined ? undefined : tryParseJson(text);
+}
+
+/**
+ * Parses as much of a stored value as these indexes of its bucket need. Only tables have typed fields, and nodes write the
+ * JSON of their items, so those fields can be found without parsing the rest.
+ */
+export function jsonFor(
+  indexes: readonly { readonly parsedFields: readonly IndexField[] }[],
+  content: Content,
+): unknown {
+  if (indexes.some(({ parsedFields }) => parsedFields[0]?.type === undefined)) return jsonOfContent(content);
+  const names = indexes.flatMap(({ parsedFields }) => parsedFields.map(({ path }) => path[0] as string));
+  return parseMembers(content.value, names);
 }
 
 /** The term of a tuple (tuples.ts) in an index with these fields. */

@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { View } from "../../../core/crdt/lattice.js";
-import { membersParser } from "../../../util/json-members.js";
+import { parseMembers } from "../../../util/json-members.js";
 import type { Edge } from "../../edge/edge.js";
 import { Claim } from "../../edge/read-budget.js";
 import { attributesIn, holds } from "../expressions/condition.js";
@@ -72,15 +72,15 @@ class Page {
   private readonly items: string[] = [];
   private readonly limit: number;
   private readonly fetches: boolean;
-  /** It is undefined if the page needs whole items. */
-  private readonly parseEntry: ((json: Uint8Array) => unknown) | undefined;
+  /** The attributes that the page needs, or undefined if it needs whole items. */
+  private readonly names: readonly string[] | undefined;
 
   constructor(private readonly selection: Selection) {
     const { request, table, index } = selection;
     this.limit = request.Limit ?? Number.POSITIVE_INFINITY;
     const names = index && index.projection.type !== "ALL" ? namesProjectedBy(table, index) : undefined;
     this.fetches = names !== undefined && !index?.isGlobal && needsMoreThan(names, selection);
-    this.parseEntry = names === undefined || this.fetches ? undefined : membersParser(names);
+    this.names = this.fetches ? undefined : names;
   }
 
   private get bytes(): number {
@@ -103,8 +103,8 @@ class Page {
     const stored = view.contents[0]?.value;
     if (stored === undefined) return;
     const { request, table, index, filter, projection } = this.selection;
-    const json = this.parseEntry ? undefined : jsonIn(view);
-    const item = (json === undefined ? this.parseEntry?.(stored) : JSON.parse(json)) as Item;
+    const json = this.names ? undefined : jsonIn(view);
+    const item = (this.names ? parseMembers(stored, this.names) : JSON.parse(json as string)) as Item;
     const entry = index === undefined ? item : projectedBy(table, index, item);
     const visible = this.fetches ? item : entry;
     const selected = projection !== undefined || request.Select === "ALL_ATTRIBUTES" ? visible : entry;

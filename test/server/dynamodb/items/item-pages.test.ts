@@ -186,17 +186,20 @@ test("a page of a local index counts its entries, and each item that it fetches 
   }
 });
 
-test("a Query of an index parses no attribute that the index leaves out", async (context) => {
+test("neither the upkeep nor a Query of an index parses an attribute that it leaves out", async (context) => {
   const table = new SimTable({
     sortKey: SK,
     indexes: [BY_SENT, { ...BY_SENT, name: "local", storedName: "local", isGlobal: false }],
   });
-  await table.put(mailOf("k", 1, 2000));
-  table.cluster.run(1000);
   const parse = context.mock.method(JSON, "parse");
+  await table.put(mailOf("k", 1, 2000));
   for (const IndexName of ["bySent", "local"]) {
     const { Items } = await table.send("Query", { IndexName, ...where("pk = :0", { S: "k" }) });
     assert.deepEqual(Items, [{ ...keyOf("k", 1), sent: { N: "1" } }]);
   }
-  assert.equal(parse.mock.calls.filter((call) => call.arguments[0].includes("xxx")).length, 0);
+  assert.equal(
+    parse.mock.calls.filter((call) => call.arguments[0].includes("xxx")).length,
+    1,
+    "only the put's request",
+  );
 });
