@@ -256,6 +256,23 @@ describe("transactions whose answers are lost", () => {
     );
   });
 
+  test("a commit begins anew after `unavailable`, but only while no attempt can have committed", async (context) => {
+    const { db, node } = await start(context);
+    node.instead = (_, response) => {
+      if (node.asked.length === 4) return reply(response, 200, { results: [{ status: 204, context: "v" }] });
+      if (node.asked.length === 2) return problem(response, 504, "timeout", { mayHaveApplied: true });
+      return problem(response, 503, "unavailable", { mayHaveApplied: false });
+    };
+    assert.ok((await db.transact({ writes })).ok);
+    const [refused, ...others] = node.asked.map(({ headers }) => Number(headers["murmur-began"]));
+    assert.ok((refused as number) < (others[0] as number));
+    assert.equal(new Set(others).size, 1);
+    assert.deepEqual(
+      node.asked.map(({ body }) => JSON.parse(String(body)).firstAttempt),
+      [true, true, false, false],
+    );
+  });
+
   test("a refused call stays in the nodes' queue under one name, and runs again when it is its turn", async (context) => {
     const { db, node } = await start(context);
     const advice = ["later", "later", "now"];

@@ -30,7 +30,7 @@ interface Request {
   readonly headers: readonly string[];
   readonly isWrite: boolean;
   readonly resultCount: number;
-  /** How often the name of the transaction may have been sent so far. */
+  /** How often the name of the transaction may have been sent so far, but for first attempts that were unavailable. */
   attempts: number;
   readonly beginning?: Beginning | undefined;
 }
@@ -42,7 +42,7 @@ class Beginning {
   /** `timeUs` is by the cluster's clock, and `atMs` by the monotonic clock of this machine. */
   constructor(
     private timeUs: number,
-    private readonly atMs: number,
+    private atMs: number,
   ) {}
 
   get header(): string[] {
@@ -52,6 +52,12 @@ class Beginning {
   /** An attempt may have committed. A later beginning could outlast the memory of its name, and commit again. */
   fix(): void {
     this.isFixed = true;
+  }
+
+  /** No attempt can have committed, so the call may begin now. Nodes refuse one that began before the drop of its bucket. */
+  renew(nowMs: number): void {
+    this.timeUs += Math.floor((nowMs - this.atMs) * US_PER_MS);
+    this.atMs = nowMs;
   }
 
   /** A node has refused the commit, and told its time. */
@@ -152,6 +158,10 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
         throw new UnavailableError({ code: "unavailable", detail, status, node, mayHaveApplied });
       }
       const answer: Answer = parsedAnswer(bytes) ?? {};
+      if (sent.attempts === 1 && answer.code === "unavailable" && answer.mayHaveApplied === false) {
+        sent.attempts = 0;
+        beginning?.renew(shared.world.nowMs());
+      }
       const isUnmet = answer.code === "precondition-failed" && Array.isArray(answer.failed);
       if (isUnmet && isWrite && sent.attempts > 1 && answer.remembered !== true) {
         const detail = "the first attempt was refused, but a later one may have committed";

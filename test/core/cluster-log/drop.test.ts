@@ -334,6 +334,19 @@ test("a call that is repeated after the drop of its first key does not count twi
   assert.deepEqual([again.ok || again.failure.mayHaveApplied, scene.pair()], [true, ["later", "new"]]);
 });
 
+test("a first attempt that comes after its retry and a drop replaces no later value", () => {
+  const scene = new Scene(AGREED);
+  const id = { id: new Uint8Array(ID_BYTES), body: new Uint8Array(BODY_BYTES) };
+  const call = { id, writes: WRITES, beganMs: scene.clock.wallMs() };
+  assert.ok(scene.transact("n2", call).ok && scene.put("n1", LEFT, "later").ok);
+  scene.drop();
+  scene.awaitFence();
+  const late = scene.transact("n1", { ...call, isFirst: true });
+  assert.deepEqual([kindOf(late), late.ok || late.failure.mayHaveApplied], ["unavailable", false]);
+  assert.deepEqual([scene.pair(), scene.keys()], [["later", "new"], []]);
+  assert.ok(scene.transact("n1", { ...call, isFirst: true, beganMs: scene.clock.wallMs() + 1 }).ok);
+});
+
 test("a drop waits for the end of an upgrade, and disposable names leave a bounded state", () => {
   const scene = new Scene();
   scene.network.lacking.set("n3", ["drop"]);

@@ -94,6 +94,12 @@ export const DROP_MUTANTS: readonly DirectedMutant[] = [
     "count twice",
   ),
   mutant(
+    "repeats-first-attempts",
+    "a first attempt that its retry has overtaken commits again after a drop",
+    ["core/agreement/transactions/transactions.js", "if (mayHaveCommitted &&", "if (mayHaveCommitted && !isFirst &&"],
+    "comes after its retry",
+  ),
+  mutant(
     "acknowledges-old-writes",
     "a write into a dropped generation succeeds",
     ["core/node/node.js", "topology.drops === drops ?", "true ?"],

@@ -40,18 +40,17 @@ import { OUTCOME_LOST } from "./transaction-finish.js";
 
 type Done = (outcome: TransactOutcome) => void;
 
-/** The name of an earlier commit may have gone with its bucket, so the call could count twice in the other buckets. */
-const NAME_DROPPED: Failed = {
-  ok: false,
-  failure: {
-    ...failureBeforeSending(
-      "timeout",
-      "QUORUM",
-      "one of the buckets was dropped after the transaction began: read the other keys to see whether it committed",
-    ),
-    mayHaveApplied: true,
-  },
-};
+const DROPPED = "one of the buckets was dropped after the transaction began";
+
+/**
+ * The name of a commit goes with its bucket, so a call that began before a drop could count twice. That holds for its
+ * first attempt too, which may have been overtaken by a retry. But a caller who still waits for that one knows of any other.
+ */
+function refusalAfterDrop(isFirst: boolean): Failed {
+  if (isFirst) return failedWith("unavailable", `${DROPPED}: begin it anew`);
+  const detail = `${DROPPED}: read the other keys to see whether it committed`;
+  return { ok: false, failure: { ...failureBeforeSending("timeout", "QUORUM", detail), mayHaveApplied: true } };
+}
 
 export class Transactions {
   private readonly parts: TransactionParts;
@@ -93,8 +92,9 @@ export class Transactions {
     const { id, isFirst, caller } = request;
     const others = items.filter((item) => item !== first);
     const call = { id, isFirst, caller, first, others, beganMs, time };
-    const mayHaveCommitted = id !== undefined && isFirst !== true && request.beganMs !== undefined;
-    if (mayHaveCommitted && beganMs * 1000 < lastDroppedUs(parts, call)) return done(NAME_DROPPED);
+    const mayHaveCommitted = id !== undefined && request.beganMs !== undefined;
+    if (mayHaveCommitted && beganMs * 1000 < lastDroppedUs(parts, call))
+      return done(refusalAfterDrop(isFirst === true));
     if (request.onlyWaits === undefined) new QueuedTransaction(parts, call, done).begin();
     else resumeWaiting(parts, call, request, done);
   }
