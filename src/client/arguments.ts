@@ -1,6 +1,6 @@
 /**
- * Checks of the values of arguments, before anything is sent. Each throws a BadRequestError. The names of options are
- * checked in option-checks.ts.
+ * Checks of the values of arguments, before anything is sent. Each throws a BadRequestError. The names of the options of
+ * reads and writes are checked in option-checks.ts.
  */
 
 import { setMaxListeners } from "node:events";
@@ -8,7 +8,7 @@ import { utf8 } from "../util/bytes.js";
 import { bareVersion } from "../util/etag.js";
 import { isLoopback } from "../util/network.js";
 import type { Random } from "../util/seeded-random.js";
-import { durationText, parseDurationMs, TIMER_MS_MAX, wholeMs } from "../util/text.js";
+import { durationText, nearestName, parseDurationMs, TIMER_MS_MAX, wholeMs } from "../util/text.js";
 import type { BatchLevels, BatchOptions } from "./batch-types.js";
 import { badRequest } from "./errors.js";
 import { shown } from "./json.js";
@@ -37,6 +37,24 @@ export function checkKey(key: string, what = "key"): void {
 export function checkText(text: string, what: string): void {
   if (typeof text !== "string") throw badRequest(`${what} is a string, not ${shown(text)}`);
   if (LONE_SURROGATE.test(text)) throw badRequest(`${what} has half of a surrogate pair: it is not Unicode text`);
+}
+
+/** `given` must be an object with only these names. An option that is undefined counts as absent; a field may mean something so. */
+export function checkFields(
+  place: string,
+  given: unknown,
+  names: readonly string[],
+  noun: "field" | "option" = "field",
+): void {
+  if (typeof given !== "object" || given === null || Array.isArray(given)) {
+    throw badRequest(`${place} takes an object with ${names.join(", ")}, not ${shown(given)}`);
+  }
+  for (const [name, value] of Object.entries(given)) {
+    if (names.includes(name) || (value === undefined && noun === "option")) continue;
+    const nearest = nearestName(name, names);
+    const remedy = nearest === undefined ? `it takes ${names.join(", ")}` : `did you mean ${nearest}?`;
+    throw badRequest(`${place}: unknown ${noun} ${JSON.stringify(name)}; ${remedy}`);
+  }
 }
 
 export function checkedStamp(stamp: number): number {

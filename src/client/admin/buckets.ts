@@ -2,13 +2,13 @@
  * Creates, lists, changes and drops buckets. The nodes check the values of settings, by the rules of the cluster file.
  */
 
-import { checkBucket, ttlOf } from "../arguments.js";
+import { checkBucket, checkFields, ttlOf } from "../arguments.js";
 import { badRequest } from "../errors.js";
 import { missingIn } from "../problem-subjects.js";
 import type { ClientParts } from "../shared.js";
 import { dropQuery } from "./generations.js";
 import { addIndex, checkIndex, untilBuilt } from "./indexes.js";
-import { AdminCall, checkFlag, checkNames, type Query } from "./requests.js";
+import { AdminCall, checkFlag, type Query } from "./requests.js";
 import type {
   AdminOptions,
   AdminResult,
@@ -32,8 +32,8 @@ const FIXED = [
 function changeableQuery({ name }: AdminCall, { consistency, hedge, ttl, feed }: ChangeableSettings): Query {
   const levels = typeof consistency === "object" ? consistency : { read: consistency, write: consistency };
   const hedging = typeof hedge === "object" ? hedge : { after: hedge };
-  checkNames(`${name}: consistency`, levels, ["read", "write"]);
-  checkNames(`${name}: hedge`, hedging, ["after", "budgetPercent"]);
+  checkFields(`${name}: consistency`, levels, ["read", "write"], "option");
+  checkFields(`${name}: hedge`, hedging, ["after", "budgetPercent"], "option");
   checkFlag(`${name}: feed`, feed);
   return { ...levels, hedge: hedging.after, hedgeBudget: hedging.budgetPercent, ttl: ttlOf(ttl) };
 }

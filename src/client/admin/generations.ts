@@ -2,15 +2,9 @@
  * The parameters with which a drop says what it means. It may wait at a stalled node long after its call has ended, and
  * must then leave what has been made since.
  */
+import type { Generations } from "../../api/reports/layout-reports.js";
 import { MurmurError } from "../errors.js";
 import type { AdminCall, Query } from "./requests.js";
-
-interface Generations {
-  readonly generation: number;
-  readonly feed: number;
-  readonly indexes: readonly { readonly name: string; readonly generation: number }[];
-  readonly clockMs: number;
-}
 
 /**
  * Reads a generation of a bucket or of one of its features, and returns the query of its drop. That is empty if a node of

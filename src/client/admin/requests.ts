@@ -3,7 +3,7 @@
  * of an earlier release, a second drop would take the keys that were written since the first.
  */
 
-import { nearestName } from "../../util/text.js";
+import { checkFields } from "../arguments.js";
 import { countdown, learnNow, parsedAnswer } from "../cluster-call.js";
 import type { HttpAnswer, HttpRequest } from "../connection/messages.js";
 import { problemSubjectOf } from "../earlier-releases.js";
@@ -22,20 +22,6 @@ export type Query = Parameters<typeof queryOf>[0];
 
 const TIMEOUT_MS = 60_000;
 
-/** Throws unless `given` is an object with only these names. */
-export function checkNames(place: string, given: unknown, names: readonly string[]): void {
-  const all = names.join(", ");
-  if (typeof given !== "object" || given === null || Array.isArray(given)) {
-    throw badRequest(`${place} takes an object with ${all}, not ${shown(given)}`);
-  }
-  for (const [name, value] of Object.entries(given)) {
-    if (value === undefined || names.includes(name)) continue;
-    const nearest = nearestName(name, names);
-    const remedy = nearest === undefined ? `it takes ${all}` : `did you mean ${nearest}?`;
-    throw badRequest(`${place}: unknown option ${JSON.stringify(name)}; ${remedy}`);
-  }
-}
-
 export function checkFlag(place: string, value: unknown): void {
   if (value !== undefined && typeof value !== "boolean")
     throw badRequest(`${place} takes true or false, not ${shown(value)}`);
@@ -51,7 +37,7 @@ export class AdminCall {
     private readonly options: AdminOptions,
     names: readonly string[] = [],
   ) {
-    checkNames(name, options, [...names, "timeoutMs", "signal"]);
+    checkFields(name, options, [...names, "timeoutMs", "signal"], "option");
     this.leftMs = countdown(parts, options.timeoutMs ?? Math.max(TIMEOUT_MS, parts.timeoutMs));
   }
 

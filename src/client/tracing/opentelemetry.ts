@@ -3,8 +3,8 @@
  */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { type Attributes, type Span, SpanKind, SpanStatusCode, type TracerProvider, trace } from "@opentelemetry/api";
+import { checkFields } from "../arguments.js";
 import { badRequest, type MurmurError } from "../errors.js";
-import { checkFields } from "../transactions/items.js";
 import { CALL_END, CALL_RESEND, CALL_START, TEXT_LENGTH_MAX } from "./channels.js";
 import type { TracedAttempt, TracedCall, TracedOutcome } from "./types.js";
 

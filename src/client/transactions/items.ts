@@ -5,9 +5,8 @@
 
 import type { ValueAnswer } from "../../api/answers.js";
 import { asBuffer } from "../../util/bytes.js";
-import { nearestName } from "../../util/text.js";
 import { withFields } from "../../util/with-fields.js";
-import { checkBucket, checkKey, hasNoVersion, ttlOf, versionOf } from "../arguments.js";
+import { checkBucket, checkFields, checkKey, hasNoVersion, ttlOf, versionOf } from "../arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
 import type { KeyOrCell } from "../options.js";
 import { encodeInPlace } from "../values.js";
@@ -28,18 +27,6 @@ export interface SentItems {
 
 const CHECK_FIELDS = ["bucket", "key", "sort", "version", "ifVersion", "ifAbsent", "ifExists"];
 const WRITE_FIELDS = [...CHECK_FIELDS, "value", "delete", "contentType", "ttl", "fence"];
-
-/** Throws a BadRequestError unless `given` is an object with only these fields. */
-export function checkFields(place: string, given: unknown, names: readonly string[]): void {
-  if (typeof given !== "object" || given === null || Array.isArray(given)) {
-    throw badRequest(`${place}: expected an object with ${names.join(", ")}`);
-  }
-  const unknown = Object.keys(given).find((name) => !names.includes(name));
-  if (unknown === undefined) return;
-  const nearest = nearestName(unknown, names);
-  const remedy = nearest === undefined ? `the fields are ${names.join(", ")}` : `did you mean ${nearest}?`;
-  throw badRequest(`${place}: unknown field ${JSON.stringify(unknown)}; ${remedy}`);
-}
 
 export function encodeItems(items: TransactItems): SentItems {
   checkFields("the transaction", items, ["writes", "checks"]);

@@ -5,7 +5,7 @@
 import type { ItemAnswer, TransactionAnswer, TransactionRefusalAnswer } from "../../api/answers.js";
 import { utf8 } from "../../util/bytes.js";
 import { withFields } from "../../util/with-fields.js";
-import { idempotencyKeyOf } from "../arguments.js";
+import { checkFields, idempotencyKeyOf } from "../arguments.js";
 import { learnNow, parsedAnswer, writeRefusalOfOldNode } from "../cluster-call.js";
 import { clockMsOf } from "../cluster-clock.js";
 import { MurmurError, promised, UnavailableError } from "../errors.js";
@@ -14,7 +14,7 @@ import { jsonOf } from "../json.js";
 import { begin, type Call, type CallBounds } from "../operation.js";
 import type { ClientParts } from "../shared.js";
 import { withRetries } from "../waiting.js";
-import { checkedKey, checkFields, encodeItems, type SentItems } from "./items.js";
+import { checkedKey, encodeItems, type SentItems } from "./items.js";
 import type { TransactItems, TransactionKey, TransactOptions, TransactResult } from "./types.js";
 
 /** What a key holds. All fields are undefined if it has no value. */

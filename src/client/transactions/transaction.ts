@@ -3,6 +3,7 @@
  * that it has read become the conditions of one request. If one of them has changed, the function runs again.
  */
 import { withFields } from "../../util/with-fields.js";
+import { checkFields } from "../arguments.js";
 import { ClientBucket } from "../bucket.js";
 import { type CallTurn, withTurn } from "../call-turns.js";
 import { badRequest, MurmurError } from "../errors.js";
@@ -13,7 +14,7 @@ import { SchemaBucket } from "../schema.js";
 import type { ClientParts } from "../shared.js";
 import { expiryOf, siblingOf } from "../values.js";
 import { atMost } from "../waiting.js";
-import { checkedKey, checkedKeys, checkFields, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
+import { checkedKey, checkedKeys, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
 import { commit, readTogether, type Stored } from "./requests.js";
 import { forgottenAwait, guardedRead, guardedReads, spoiledRead } from "./slips.js";
 import { stayQueued } from "./stay-queued.js";
