@@ -5,8 +5,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
+import type { ServerResponse } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
@@ -14,7 +13,10 @@ import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { within } from "../../src/cli/invocation.js";
 import { run } from "../../src/cli/program.js";
+import { type Asked, FakeServer, type Kept, reply } from "../fake-server.js";
 import { PATIENT, type Pace, withPace } from "../patience.js";
+
+export { type Asked, reply };
 
 export const MAIN: string = fileURLToPath(new URL("../../src/cli/main.js", import.meta.url));
 
@@ -95,23 +97,6 @@ export async function murmurIn(folder: string, words: readonly string[]): Promis
   }
 }
 
-/** One request, with the path exactly as in the request line. */
-export interface Asked {
-  readonly method: string;
-  readonly path: string;
-  readonly query: URLSearchParams;
-  readonly headers: IncomingMessage["headers"];
-  readonly body: Buffer;
-}
-
-interface Kept {
-  readonly value: Buffer;
-  readonly contentType: string;
-}
-
-/** Answers a request instead of the fake node. It returns false to leave the answer to the node. */
-type Instead = (asked: Asked, response: ServerResponse) => boolean;
-
 /** A write in the body of a batch. */
 export interface BatchItem {
   readonly bucket: string;
@@ -126,11 +111,9 @@ export interface BatchItem {
 const CONTEXT = "Y29udGV4dA";
 const KEY_PATH = /^\/v1\/(?:buckets\/)?([^/]+)\/(keys|keys64)\/([^/]+)$/;
 
-export class FakeNode {
+export class FakeNode extends FakeServer {
   /** Values by `bucket/key`. */
   readonly keys = new Map<string, Kept>();
-  readonly asked: Asked[] = [];
-  instead: Instead = () => false;
   /** The result of a write of a batch that is not stored; undefined: it is stored. */
   onBatchItem: (item: BatchItem) => { readonly status: number; readonly code?: string } | undefined = () => undefined;
   /** The answer of its health checks. */
@@ -141,10 +124,9 @@ export class FakeNode {
   cluster: string | undefined;
   /** Behaves like release 0.1.0: it refuses every `Expect` header. */
   isOld = false;
-  private readonly server: Server;
 
   private constructor() {
-    this.server = createServer((request, response) => this.take(request, response));
+    super();
     this.server.on("checkExpectation", (request, response) => {
       const isMet = this.cluster === undefined || request.headers.expect === `cluster=${this.cluster}`;
       if (isMet && !this.isOld) this.take(request, response);
@@ -154,57 +136,22 @@ export class FakeNode {
 
   static async start(port = 0): Promise<FakeNode> {
     const node = new FakeNode();
-    await new Promise<void>((resolve) => node.server.listen(port, "127.0.0.1", resolve));
+    await node.listen(port);
     return node;
   }
 
-  get port(): number {
-    return (this.server.address() as AddressInfo).port;
-  }
-
-  get url(): string {
-    return `http://127.0.0.1:${this.port}`;
-  }
-
-  get last(): Asked {
-    const asked = this.asked.at(-1);
-    if (asked === undefined) throw new Error("the node was not asked");
-    return asked;
-  }
-
-  stop(): Promise<void> {
-    this.server.closeAllConnections();
-    return new Promise((resolve) => {
-      this.server.close(() => resolve());
-    });
-  }
-
-  private take(request: IncomingMessage, response: ServerResponse): void {
-    const chunks: Buffer[] = [];
-    request.on("data", (chunk: Buffer) => chunks.push(chunk));
-    request.on("end", () => {
-      const [path = "", query = ""] = (request.url ?? "").split("?");
-      const method = request.method ?? "";
-      const asked = {
-        method,
-        path,
-        // Nodes read a plus as a plus, not as a space.
-        query: new URLSearchParams(query.replaceAll("+", "%2B")),
-        headers: request.headers,
-        body: Buffer.concat(chunks),
-      };
-      if (path.startsWith("/health/")) return reply(response, this.health.status, this.health.answer);
-      if (path === "/v1/cluster" && this.buckets !== undefined) {
-        return reply(response, 200, { buckets: this.buckets, defaults: { type: "register" } });
-      }
-      // The client library asks for the ring in the background, and does without it.
-      if (path === "/v1/ring" && request.headers.accept === undefined) return reply(response, 404, {});
-      // Its members have never changed, so commands go by the cluster file.
-      if (path === "/v1/members") return reply(response, 404, {});
-      if (path === "/" && this.cluster !== undefined) return reply(response, 200, { cluster: this.cluster });
-      this.asked.push(asked);
-      return this.instead(asked, response) || this.answer(asked, response);
-    });
+  protected onAsked(asked: Asked, response: ServerResponse): unknown {
+    const { path, headers } = asked;
+    if (path.startsWith("/health/")) return reply(response, this.health.status, this.health.answer);
+    if (path === "/v1/cluster" && this.buckets !== undefined) {
+      return reply(response, 200, { buckets: this.buckets, defaults: { type: "register" } });
+    }
+    // The client library asks for the ring in the background, and does without it.
+    if (path === "/v1/ring" && headers.accept === undefined) return reply(response, 404, {});
+    // Its members have never changed, so commands go by the cluster file.
+    if (path === "/v1/members") return reply(response, 404, {});
+    if (path === "/" && this.cluster !== undefined) return reply(response, 200, { cluster: this.cluster });
+    return this.isAnsweredInstead(asked, response) || this.answer(asked, response);
   }
 
   /** Stores each put of a batch as if it had come alone. `onBatchItem` may answer in its place. */
@@ -259,11 +206,6 @@ function envelope(bucket: string, key: string, kept: Kept | undefined): object {
     ],
     mended: ["n2"],
   };
-}
-
-export function reply(response: ServerResponse, status: number, json: object): true {
-  response.writeHead(status, { "Content-Type": "application/json" }).end(JSON.stringify(json));
-  return true;
 }
 
 export function problem(response: ServerResponse, status: number, code: string, mayHaveApplied = false): true {

@@ -2,98 +2,39 @@
  * Fake nodes for tests of the client. They answer HTTP requests as real nodes do, keep their keys in one shared Map, and fail
  * when a test sets `instead`. Each node owns every key; `preference` is their order.
  */
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import { createServer as createTlsServer } from "node:https";
-import type { AddressInfo, Socket } from "node:net";
+import type { ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
+import { type Asked as AskedOfAny, FakeServer, type FakeTls, type Kept, reply } from "../fake-server.js";
 import { takeFrames } from "./frame-gateway.js";
+
+export { type FakeTls, reply };
 
 export const CONTEXT = "AQ";
 
-/** A request that a node has received. */
-export interface Asked {
+export interface Asked extends AskedOfAny {
   readonly node: string;
-  readonly method: string;
-  readonly path: string;
-  readonly query: URLSearchParams;
-  readonly headers: IncomingMessage["headers"];
-  readonly body: Buffer;
 }
 
-interface Kept {
-  readonly value: Buffer;
-  readonly contentType: string;
-}
-
-/** Answers a request about keys in place of the node. If it returns false, the node answers itself. */
-type Instead = (asked: Asked, response: ServerResponse) => boolean;
-
-/** A certificate and its key. */
-export interface FakeTls {
-  readonly cert: Buffer;
-  readonly key: Buffer;
-}
-
-export class FakeNode {
-  instead: Instead = () => false;
-  /** The requests about keys. Those about the cluster are not in it. */
-  readonly asked: Asked[] = [];
-  readonly sockets = new Set<Socket>();
+export class FakeNode extends FakeServer<Asked> {
   /** Called with each new connection after its TLS handshake. */
   onSecure: (socket: TLSSocket) => void = () => {};
-  private readonly server: Server;
 
   constructor(
     readonly id: string,
     private readonly cluster: FakeCluster,
-    private readonly tls?: FakeTls,
+    tls?: FakeTls,
   ) {
-    const onRequest = (request: IncomingMessage, response: ServerResponse) => this.take(request, response);
-    this.server = tls === undefined ? createServer(onRequest) : createTlsServer({ ...tls }, onRequest);
+    super(tls);
     takeFrames(this.server);
     this.server.on("secureConnection", (socket: TLSSocket) => this.onSecure(socket));
-    this.server.on("connection", (socket: Socket) => {
-      this.sockets.add(socket);
-      socket.on("error", () => {}).once("close", () => this.sockets.delete(socket));
-    });
   }
 
-  listen(port = 0): Promise<void> {
-    return new Promise((resolve) => this.server.listen(port, "127.0.0.1", resolve));
-  }
-
-  get port(): number {
-    return (this.server.address() as AddressInfo).port;
-  }
-
-  get url(): string {
-    return `${this.tls === undefined ? "http" : "https"}://127.0.0.1:${this.port}`;
-  }
-
-  stop(): Promise<void> {
-    for (const socket of this.sockets) socket.destroy();
-    return new Promise((resolve) => {
-      this.server.close(() => resolve());
-    });
-  }
-
-  private take(request: IncomingMessage, response: ServerResponse): void {
-    const chunks: Buffer[] = [];
-    request.on("data", (chunk: Buffer) => chunks.push(chunk));
-    request.on("end", () => {
-      const [path = "", query = ""] = (request.url ?? "").split("?");
-      const { method = "", headers } = request;
-      const body = Buffer.concat(chunks);
-      // Nodes do not read a plus as a space.
-      const parameters = new URLSearchParams(query.replaceAll("+", "%2B"));
-      const asked = { node: this.id, method, path, query: parameters, headers, body };
-      if (path === "/v1/cluster" || path === "/v1/ring" || path === "/health/ready") {
-        return this.cluster.answer(path, response);
-      }
-      if (path === "/v1/frames") return void reply(response, 404, {});
-      this.asked.push(asked);
-      return this.instead(asked, response) || answerKey(this.cluster.keys, asked, response);
-    });
+  protected onAsked(request: AskedOfAny, response: ServerResponse): unknown {
+    const { path } = request;
+    if (["/v1/cluster", "/v1/ring", "/health/ready"].includes(path)) return this.cluster.answer(path, response);
+    if (path === "/v1/frames") return reply(response, 404, {});
+    const asked = { node: this.id, ...request };
+    return this.isAnsweredInstead(asked, response) || answerKey(this.cluster.keys, asked, response);
   }
 }
 
@@ -175,11 +116,6 @@ function answerKey(keys: Map<string, Kept>, asked: Asked, response: ServerRespon
   if (method === "DELETE") keys.delete(path);
   else keys.set(path, { value: body, contentType: headers["content-type"] ?? "" });
   response.writeHead(204, always).end();
-}
-
-export function reply(response: ServerResponse, status: number, json: object, headers = {}): true {
-  response.writeHead(status, { "Content-Type": "application/json", ...headers }).end(JSON.stringify(json));
-  return true;
 }
 
 export function problem(response: ServerResponse, status: number, code: string, more: object = {}, headers = {}): true {
