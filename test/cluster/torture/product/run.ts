@@ -15,8 +15,6 @@ import { Tally } from "./tally.js";
 const MINUTE_MS = 60_000;
 const SHRINK_MINUTES = 30;
 const TRIES = 3;
-/** After so many episodes, whatever is drawn has been done. */
-const LONG_RUN_EPISODES = 60;
 
 const OPTIONS = {
   seed: { type: "string" },
@@ -63,13 +61,11 @@ export async function runProduct(args: string[]): Promise<number> {
   };
   await Promise.all(Array.from({ length: parallel }, runInTurn));
   const gaps = tally.gaps();
-  const isLong = replay === undefined && tally.countOf("episodes") >= LONG_RUN_EPISODES;
+  const hasOverdueGaps = replay === undefined && tally.hasOverdueGaps();
   print(tally.text());
-  print(
-    `${gaps.length} drawn names and pairs have not come up${isLong && gaps.length > 0 ? `: ${gaps.join(", ")}` : ""}`,
-  );
+  print(`${gaps.length} drawn names and pairs have not come up${hasOverdueGaps ? `: ${gaps.join(", ")}` : ""}`);
   print(`${begun} episodes, of which ${failures} failed`);
-  return failures > 0 || (isLong && gaps.length > 0) ? 1 : 0;
+  return failures > 0 || hasOverdueGaps ? 1 : 0;
 }
 
 async function runAndShow(script: Script): Promise<Outcome> {

@@ -18,6 +18,8 @@ interface Act extends Period {
 /** What an action can meet: a request for its bucket, one for another bucket, or a held one. */
 const MEETINGS = ["same", "other", "held"] as const;
 const COLUMN = 14;
+/** After so many episodes, whatever is drawn has been done. */
+export const LONG_RUN_EPISODES = 60;
 
 export class Tally {
   private readonly requests: Request[] = [];
@@ -72,6 +74,11 @@ export class Tally {
       ).map((workload) => `${action} × ${workload}`),
     );
     return [...drawnNames().filter((name) => this.countOf(name) === 0), ...pairs];
+  }
+
+  /** Whether there are gaps after so many episodes that chance does not explain them. */
+  hasOverdueGaps(): boolean {
+    return this.countOf("episodes") >= LONG_RUN_EPISODES && this.gaps().length > 0;
   }
 
   text(): string {
