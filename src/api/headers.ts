@@ -45,6 +45,11 @@ export const BEGAN_PARAMETER = headerParameter(
   "When the client began this write, in microseconds since 1970, by the `clockMs` of `/v1/cluster`. All attempts send the same.",
 );
 
+export const SENT_PARAMETER = headerParameter(
+  "Murmur-Sent",
+  "For an idempotent write: when the client sent this attempt, in microseconds since 1970, by the `clockMs` of `/v1/cluster`. It is refused if its bucket was dropped since.",
+);
+
 export const IF_ABSENT_PARAMETER = headerParameter(
   "If-None-Match",
   "*: only if the key has no value. Only for buckets with writes: agreed.",

@@ -8,6 +8,7 @@ import { eventually } from "../eventually.js";
 import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
 import { RawClient } from "../server/redis/harness.js";
+import { Gate } from "./torture/product/gate.js";
 
 const REDIS = 'redis: { rules: [{ keys: "*", bucket: cycled }] }';
 const linesWith = (more: string) => [`buckets: { accounts: { writes: agreed }, orders: {}, ${more} }`, REDIS];
@@ -114,6 +115,33 @@ test("a drop that has waited at a paused node takes no later write, whether its 
   // This change waits behind all that the node has read before.
   await first.createBucket("last");
   assert.deepEqual([await orders.exists("old"), await orders.exists("new")], [true, true]);
+});
+
+test("an attempt of the client that arrives after its call and a drop changes nothing", async (context) => {
+  const writes: readonly ((db: MurmurClient) => Promise<unknown>)[] = [
+    (db) => db.bucket("accounts").put("late", 1, { idempotencyKey: true }),
+    (db) => db.batch({ writes: [{ bucket: "accounts", key: "late", value: 1, idempotencyKey: true }] }),
+    (db) => db.transact({ writes: [{ bucket: "accounts", key: "late", value: 1 }] }),
+  ];
+  const gates = await Promise.all(writes.map(() => Gate.before(cluster.url("n1"), "head")));
+  for (const [index, gate] of gates.entries()) {
+    const db = new MurmurClient({ nodes: [gate.url], onlyGivenNodes: true, timeoutMs: PATIENCE_MS });
+    context.after(() => db.close().then(() => gate.close()));
+    writes[index]?.(db).catch(() => {});
+    await gate.caught;
+    gate.giveUp();
+  }
+  const accounts = second.bucket("accounts");
+  await accounts.put("late", 1);
+  await first.dropBucket("accounts");
+  await eventually(() =>
+    first
+      .bucket("accounts")
+      .put("late", 2)
+      .then(Boolean, () => false),
+  );
+  await Promise.all(gates.map((gate) => gate.release()));
+  assert.equal((await accounts.get("late")).value, 2);
 });
 
 test("the keys of a bucket that was dropped once stay readable when its line and its overrides are gone", async () => {

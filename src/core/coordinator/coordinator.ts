@@ -291,6 +291,8 @@ export interface WriteRequest extends Checked {
    * repeated-write.ts.
    */
   readonly attempt?: Attempt | undefined;
+  /** When the client sent a write that has no `attempt`, by the cluster's clock. It is refused if that was before a drop. */
+  readonly sentUs?: number | undefined;
   /** Whether the caller does without the new value, so that the outcome has no view. */
   readonly isMinimal?: boolean | undefined;
   readonly level: Level;

@@ -6,15 +6,19 @@
 import { assert } from "../../util/assert.js";
 import { type Command, kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
 import { type BucketConfig, type ClusterConfig, latticeNameOf } from "../config/cluster.js";
+import type { WriteRequest } from "../coordinator/coordinator.js";
+import { sentMsOf } from "../coordinator/repeated-write.js";
 import { type AnyLattice, CLEARABLE_CELLS, latticeNamed, ROW } from "../crdt/registry.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { RedisPeers } from "../membership/redis-peers.js";
-import type { NodeId } from "../ports.js";
+import type { Clock, NodeId } from "../ports.js";
 import { awaitsFence, isDropped, isForgotten, publicNameOf, storedNameOf } from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
 import type { Topology } from "../ring/topology.js";
 import { isMade } from "./live-config.js";
 import { justDroppedText } from "./stored-names.js";
+
+export type DatedWrite = Pick<WriteRequest, "bucket" | "attempt" | "sentUs">;
 
 export interface Buckets {
   readonly latticeOf: (bucket: string) => AnyLattice;
@@ -28,6 +32,8 @@ export interface Buckets {
   readonly requestRefusal: (bucket: string) => string | undefined;
   /** Why a request that was checked at this step of the topology no longer fits its bucket; undefined if it does. */
   readonly outdatedCheck: (bucket: string, checkedAtStep: number | undefined) => string | undefined;
+  /** Why a write may have been sent before the drop of its bucket, by either name; undefined if it was not, or does not say. */
+  readonly lateWriteRefusal: (write: DatedWrite) => string | undefined;
   /** Whether a public name was dropped, and neither a command nor a cluster file has brought it back since. */
   readonly isVacant: (name: string) => boolean;
   /** Whether any bucket has `writes: agreed`. */
@@ -41,6 +47,7 @@ interface BucketsParts {
   /** The buckets in it change with the cluster log: see live-config.ts. */
   readonly config: ClusterConfig;
   readonly ring: Ring;
+  readonly clock: Clock;
   /** What the cluster log has of the bucket with this public name. */
   readonly logged: (name: string) => LoggedBucket | undefined;
   /** Whether this node has or had rows under a stored name. */
@@ -55,7 +62,8 @@ type SettingsOf = (bucket: string) => BucketConfig;
 /** The settings of so many dropped generations are kept, for the requests that were running at their drop. */
 const FORMER_MAX = 1000;
 
-export function bucketsOf({ config, ring, logged, hasRows, peerSettings, redisPeers, isAlive }: BucketsParts): Buckets {
+export function bucketsOf(parts: BucketsParts): Buckets {
+  const { config, ring, clock, logged, hasRows, peerSettings, redisPeers, isAlive } = parts;
   const settingsOf = settingsByStoredName(config, ring);
   const latticeOf = latticesOf(config, settingsOf);
   const filesRefusal = (bucket: string) => {
@@ -78,6 +86,7 @@ export function bucketsOf({ config, ring, logged, hasRows, peerSettings, redisPe
     hasLoggedType: (bucket) => !isDropped(ring.topology, bucket) && isMade(logged(publicNameOf(bucket))),
     isVacant,
     outdatedCheck: outdatedChecks(config, ring),
+    lateWriteRefusal: lateWriteRefusals(ring, clock),
     bucketRefusal: (bucket) => {
       if (!isDropped(ring.topology, bucket)) return presentRefusal(bucket);
       return isForgotten(ring.topology, bucket) ? justDroppedText(bucket) : undefined;
@@ -129,6 +138,33 @@ function outdatedChecks(config: ClusterConfig, ring: Ring): Buckets["outdatedChe
     const name = publicNameOf(bucket);
     if ((ring.topology.drops?.generations.get(name)?.step ?? 0) > checkedAtStep) return justDroppedText(name);
     return (retypedAtStep.get(name) ?? 0) > checkedAtStep ? `the bucket ${name} has just been created` : undefined;
+  };
+}
+
+/**
+ * A retry may overtake a write, and a drop then takes along all that would show the late one to be a repetition. The
+ * refusal costs a client that still waits one more attempt, so each doubt ends in it.
+ */
+function lateWriteRefusals(ring: Ring, clock: Clock): Buckets["lateWriteRefusal"] {
+  // These times are monotonic, so that a clock which was wrong at a drop does not refuse writes once it is right again.
+  const startedMs = clock.nowMs();
+  const heardAtMs = new Map<string, number>();
+  ring.onTopology((previous) => {
+    const generations = ring.topology.drops?.generations;
+    for (const name of heardAtMs.keys()) if (!generations?.has(name)) heardAtMs.delete(name);
+    for (const [name, { step, isDisposable }] of generations ?? []) {
+      const isCreation = isDisposable && !previous.drops?.generations.has(name);
+      if (step > previous.step && !isCreation) heardAtMs.set(name, clock.nowMs());
+    }
+  });
+  return ({ bucket, attempt, sentUs }) => {
+    const { drops } = ring.topology;
+    if (drops === undefined) return undefined;
+    const name = publicNameOf(bucket);
+    const sentMs = attempt === undefined ? sentUs && sentUs / 1000 : sentMsOf(attempt);
+    if (sentMs === undefined || !drops.generations.has(name)) return undefined;
+    const isLate = clock.wallMs() - sentMs > clock.nowMs() - (heardAtMs.get(name) ?? startedMs);
+    return isLate ? `the bucket ${name} may have been dropped after this write was sent: send it again` : undefined;
   };
 }
 

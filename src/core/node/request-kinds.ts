@@ -26,17 +26,17 @@ import type { RangeOutcome, RangeRequest } from "../coordinator/range.js";
 import type { FindOutcome, FindRequest } from "../indexes/find.js";
 import { type Drops, isDropped } from "../ring/generations.js";
 import type { Topology } from "../ring/topology.js";
-import type { Buckets } from "./buckets.js";
+import type { Buckets, DatedWrite } from "./buckets.js";
 import { type Timing, WITH_DEADLINE } from "./early-requests.js";
 import type { ReplicaCopy, ReplicasRequest } from "./replicas.js";
 import { justDroppedText, withStoredName } from "./stored-names.js";
 
 export type Begin<Asked, Outcome> = (request: Asked, answer: (outcome: Outcome) => void) => void;
-type Generations = Pick<Buckets, "outdatedCheck">;
+type Generations = Pick<Buckets, "outdatedCheck" | "lateWriteRefusal">;
 
 export interface RequestKind<Asked, Outcome> extends Timing<Asked> {
   withStoredNames(drops: Drops, request: Asked): Asked;
-  /** Begins a request, but refuses what was checked against an earlier generation of its bucket. */
+  /** Begins a request, but refuses what was meant for an earlier generation of its bucket. */
   beginIfCurrent(
     buckets: Generations,
     request: Asked,
@@ -50,8 +50,7 @@ export interface RequestKind<Asked, Outcome> extends Timing<Asked> {
   unlessDropped(topology: Topology, request: Asked, outcome: Outcome): Outcome;
 }
 
-interface InOneBucket extends Checked {
-  readonly bucket: string;
+interface InOneBucket extends Checked, DatedWrite {
   readonly level: Level;
   readonly deadlineMs: number;
 }
@@ -60,8 +59,9 @@ function unavailable(level: Level, detail: string): Failed {
   return { ok: false, failure: failureBeforeSending("unavailable", level, detail) };
 }
 
-function refusalIfOutdated(buckets: Generations, { bucket, checkedAtStep, level }: InOneBucket): Failed | undefined {
-  const detail = buckets.outdatedCheck(bucket, checkedAtStep);
+function refusalIfOutdated(buckets: Generations, request: InOneBucket): Failed | undefined {
+  const { bucket, checkedAtStep, level } = request;
+  const detail = buckets.outdatedCheck(bucket, checkedAtStep) ?? buckets.lateWriteRefusal(request);
   return detail === undefined ? undefined : unavailable(level, detail);
 }
 

@@ -198,9 +198,20 @@ export function attemptOf(
       ? badRequest("repeated needs Murmur-Began, which says when the first attempt began")
       : undefined;
   }
-  const begunUs = Number(text);
-  if (/^\d{1,16}$/.test(String(text)) && Number.isSafeInteger(begunUs)) return { begunUs, repeatedMs };
-  return badRequest("Murmur-Began takes microseconds since 1970");
+  const begunUs = timeUsOf("Murmur-Began", text);
+  return begunUs instanceof Problem ? begunUs : { begunUs, repeatedMs };
+}
+
+/** When the client sent this attempt of an idempotent write, by the same clock. Undefined without `Murmur-Sent`. */
+export function sentUsOf(headers: IncomingHttpHeaders): number | undefined | Problem {
+  const text = headers["murmur-sent"];
+  return text === undefined ? undefined : timeUsOf("Murmur-Sent", text);
+}
+
+function timeUsOf(header: string, text: string | string[]): number | Problem {
+  const timeUs = Number(text);
+  if (/^\d{1,16}$/.test(String(text)) && Number.isSafeInteger(timeUs)) return timeUs;
+  return badRequest(`${header} takes microseconds since 1970`);
 }
 
 const ID_CHARACTERS_MAX = 255;

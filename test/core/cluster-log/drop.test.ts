@@ -347,6 +347,27 @@ test("a first attempt that comes after its retry and a drop replaces no later va
   assert.ok(scene.transact("n1", { ...call, isFirst: true, beganMs: scene.clock.wallMs() + 1 }).ok);
 });
 
+for (const [name, settings] of Object.entries({ registers: {}, "agreed keys": { isAgreed: true } })) {
+  test(`a write of ${name} that was sent before a drop is refused, also after a restart, and its next attempt is made`, () => {
+    const scene = new Scene({ buckets: { [TRIAL]: settings } });
+    const id = { id: new Uint8Array(ID_BYTES), body: new Uint8Array(BODY_BYTES) };
+    const nowUs = () => Math.ceil(scene.clock.wallMs() * 1000);
+    const begunUs = nowUs();
+    const late = [{ id, sentUs: begunUs }, { attempt: { begunUs, repeatedMs: undefined } }];
+    scene.run(100);
+    scene.drop();
+    scene.awaitFence();
+    scene.crash("n2");
+    scene.start("n2");
+    scene.run(5000);
+    const outcomes = ["n1", "n2"].flatMap((at) => late.map((write) => kindOf(scene.set("k", write, at))));
+    assert.deepEqual([new Set(outcomes), scene.keys()], [new Set(["unavailable"]), []]);
+    assert.ok(scene.set("k", { id, sentUs: nowUs() }).ok);
+    assert.ok(scene.set("k", { id, attempt: { begunUs, repeatedMs: (nowUs() - begunUs) / 1000 } }).ok);
+    assert.ok(scene.set("k", { bucket: "other", id, sentUs: begunUs }).ok);
+  });
+}
+
 test("a drop waits for the end of an upgrade, and disposable names leave a bounded state", () => {
   const scene = new Scene();
   scene.network.lacking.set("n3", ["drop"]);

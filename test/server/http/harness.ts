@@ -332,6 +332,10 @@ export class FakeStore implements NodeApi, ReportSource {
   readonly features = () => this.featuresInEffect;
   readonly whyNotInEffect = () => "the files differ";
 
+  lateWriteRefusal(): undefined {
+    return undefined;
+  }
+
   isDropped(): boolean {
     return false;
   }

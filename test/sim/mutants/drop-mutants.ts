@@ -94,6 +94,12 @@ export const DROP_MUTANTS: readonly DirectedMutant[] = [
     "count twice",
   ),
   mutant(
+    "takes-late-writes",
+    "a write that was sent before a drop is made in the next generation",
+    ["core/node/buckets.js", "return isLate ?", "return false ?"],
+    "sent before a drop",
+  ),
+  mutant(
     "repeats-first-attempts",
     "a first attempt that its retry has overtaken commits again after a drop",
     ["core/agreement/transactions/transactions.js", "if (mayHaveCommitted &&", "if (mayHaveCommitted && !isFirst &&"],

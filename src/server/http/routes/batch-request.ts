@@ -187,6 +187,7 @@ function fieldCount(object: object): number {
 
 export interface ParsedBatch {
   readonly request: BatchRequest;
+  readonly attempt: WriteRequest["attempt"];
   /** Whether items may fail one by one. Otherwise one failure makes the whole answer an error. */
   readonly partial: boolean;
   /** Whether the merge function of a bucket is applied. Otherwise siblings are answered as they are. */
@@ -281,7 +282,8 @@ export class BatchParser {
     };
     if (isMinimal) request.writes = request.writes.map(withoutNewValue);
     checkOnce(request.writes, this.headerOptions.idKey !== undefined);
-    return { request, partial, merge: this.queryFor("read", undefined).merge, isMinimal, hasDetails, values };
+    const { merge } = this.queryFor("read", undefined);
+    return { request, attempt: this.attempt, partial, merge, isMinimal, hasDetails, values };
   }
 
   /** When the client began this batch, for its writes of registers: see `attemptOf` in server/http/headers.ts. */

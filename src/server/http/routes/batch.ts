@@ -11,7 +11,7 @@ import { BATCH_PATH } from "../../../api/address.js";
 import type { ItemAnswer } from "../../../api/answers.js";
 import { BATCH } from "../../../api/answers.js";
 import { batchSchema } from "../../../api/bodies.js";
-import { BEGAN_PARAMETER, DELETE_OPTION, headerParameter } from "../../../api/headers.js";
+import { BEGAN_PARAMETER, DELETE_OPTION, headerParameter, SENT_PARAMETER } from "../../../api/headers.js";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { contextText, storedJson, valueJson, wrappedType } from "../../../api/value-json.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
@@ -29,7 +29,7 @@ import { JSON_TYPE } from "../../../util/json-value.js";
 import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
-import { attemptOf, idKeyOf } from "../headers.js";
+import { attemptOf, idKeyOf, sentUsOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { changedValue, isPostKind, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
@@ -55,6 +55,7 @@ export const RUN_BATCH: DataRoute<true> = {
     ),
     DELETE_OPTION,
     BEGAN_PARAMETER,
+    SENT_PARAMETER,
   ],
   body: (limits) => ({
     description: `At most ${limits.batchBytesMax} bytes.`,
@@ -77,10 +78,13 @@ function begin(call: HttpCall<true>): Problem | undefined {
   if (options instanceof Problem) return options;
   const attempt = attemptOf(headers, { repeatedMs: undefined });
   if (attempt instanceof Problem) return attempt;
+  const sentUs = sentUsOf(headers);
+  if (sentUs instanceof Problem) return sentUs;
   return withBody(
     call,
     { what: "a batch", bytesMax: edge.limits.batchBytesMax },
-    (body) => enterItems(edge, request, parseBatch(edge, body, { idKey, attempt, ...options })),
+    (body) =>
+      enterItems(edge, request, unlessLate(edge, parseBatch(edge, body, { idKey, attempt, ...options }), sentUs)),
     (parsed, bodyBytes) => run(edge, response, parsed, bodyBytes),
   );
 }
@@ -88,6 +92,16 @@ function begin(call: HttpCall<true>): Problem | undefined {
 function conditionRefusal(headers: IncomingHttpHeaders): Problem | undefined {
   if (conditionalWriteRefusal(headers) === undefined) return undefined;
   return badRequest("a batch has no conditions in its headers: give each write its own ifAbsent, ifVersion or fence");
+}
+
+/** A batch that a drop has overtaken is refused as a whole, because clients repeat that, but not single items. */
+function unlessLate(edge: HttpEdge, parsed: ParsedBatch | Problem, sentUs: number | undefined): ParsedBatch | Problem {
+  if (parsed instanceof Problem) return parsed;
+  for (const { bucket } of parsed.request.writes) {
+    const detail = edge.node.lateWriteRefusal({ bucket, attempt: parsed.attempt, sentUs });
+    if (detail !== undefined) return new Problem("unavailable", detail);
+  }
+  return parsed;
 }
 
 /** Checks the token's roles, and counts all items as requests under way. Until now the batch has counted as one. */

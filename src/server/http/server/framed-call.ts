@@ -60,6 +60,7 @@ const UNSET: IncomingHttpHeaders = {
   "murmur-context": undefined,
   "murmur-delete": undefined,
   "murmur-late": undefined,
+  "murmur-sent": undefined,
 };
 
 /** Headers for browsers and caches, which nobody behind a frame needs, and the length, which the frame has. */
