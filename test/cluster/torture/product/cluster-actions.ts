@@ -11,7 +11,7 @@ import { type Site, Violation } from "./site.js";
 
 const WHOLE_MS_MAX = 90_000;
 const MEMBERS_MIN = 3;
-const SHARES = { editedLine: 0.7, removedLine: 0.5, otherType: 0.15, allAtOnce: 0.6, dead: 0.3, replaced: 0.3 };
+const SHARES = { editedLine: 0.9, removedLine: 0.5, otherType: 0.15, allAtOnce: 0.6, dead: 0.3, replaced: 0.3 };
 
 /**
  * Adds, changes or removes the lines of buckets. A restart takes long, so one edit is about several. Some lines would change

@@ -3,10 +3,11 @@
  *
  * A first reading of all buckets must fit the model, and becomes the reference. It must then hold after an edit of the
  * cluster file, for which all nodes restart, after the restore of a backup, and after the import of that backup's exports.
+ * The edit comes first or last. These three touch every bucket, so what one leaves behind is the best test of the next.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Random } from "../../../../src/util/seeded-random.js";
+import { type Random, SeededRandom, shuffled } from "../../../../src/util/seeded-random.js";
 import { backUp, bringBack, restore } from "./backup-actions.js";
 import { type Bucket, kindOf, traitsOf } from "./buckets.js";
 import { edit, upgrade } from "./cluster-actions.js";
@@ -34,13 +35,19 @@ export async function checkAll(operatorOf: (action: Action, bucket?: string) => 
   await expectTokens(site);
   await noteLogEntries(site, random);
   await upgrade(operatorOf("upgrade"));
-  await edit(operatorOf("edit"));
-  await checkBuckets("after a restart");
-  const backup = await backUp(operator);
-  await restore(operator);
-  await checkBuckets("after a restore");
-  for (const { name } of present) await bringBack(operatorOf("reimport", name), backup);
-  await checkBuckets("after an import");
+  const checkEdit = async () => {
+    await edit(operatorOf("edit"));
+    await checkBuckets("after a restart");
+  };
+  const checkWaysBack = async () => {
+    const backup = await backUp(operator);
+    await restore(operator);
+    await checkBuckets("after a restore");
+    for (const { name } of present) await bringBack(operatorOf("reimport", name), backup);
+    await checkBuckets("after an import");
+  };
+  for (const check of shuffled(new SeededRandom(`${site.script.seed}/checks`), [checkEdit, checkWaysBack]))
+    await check();
 }
 
 /** A node answers some bugs with an unknown outcome, which a door cannot tell from that of a fault. But it logs them. */
