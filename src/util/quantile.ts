@@ -11,6 +11,9 @@
  * ones doubles every half-life, so that no stored number changes (forward decay:
  * Cormode and others, 2009). Buckets grow geometrically: that bounds both the
  * relative error and the memory.
+ *
+ * Time alone would forget a busy spell too slowly: its many durations outweigh those of the quiet minutes that follow.
+ * So the weight also grows as fast as is needed to keep the sum of all weights at that of `samplesMax` new durations.
  */
 import { assert } from "./assert.js";
 
@@ -24,6 +27,9 @@ const WEIGHT_MAX = 2 ** 20;
 /** The greatest factor by which a quantile is above the true one. */
 export const QUANTILE_ERROR = 2 ** (1 / BUCKETS_PER_DOUBLING);
 
+/** The samples behind the delay of a hedge: enough for a p99, and few enough to follow the load within seconds. */
+export const HEDGE_SAMPLES_MAX = 1000;
+
 export class Quantiles {
   private readonly ended = new Float64Array(BUCKETS);
   private readonly censored = new Float64Array(BUCKETS);
@@ -32,12 +38,17 @@ export class Quantiles {
   private end = 0;
   private total = 0;
   private weight = 1;
+  /** The factor by which the weight has grown because of `samplesMax`. */
+  private haste = 1;
   private landmarkMs: number | undefined;
   /** A cache of quantiles by their share, valid until the next duration: many callers ask for the same one. */
   private readonly known: { readonly share: number; readonly durationMs: number | undefined }[] = [];
 
   /** After `halfLifeMs` a duration counts half. */
-  constructor(private readonly halfLifeMs: number) {
+  constructor(
+    private readonly halfLifeMs: number,
+    private readonly samplesMax = Number.POSITIVE_INFINITY,
+  ) {
     assert(halfLifeMs > 0, "a half-life is positive");
   }
 
@@ -91,7 +102,9 @@ export class Quantiles {
   private add(to: Float64Array, durationMs: number, nowMs: number): void {
     this.known.length = 0;
     this.landmarkMs ??= nowMs;
-    this.weight = 2 ** ((nowMs - this.landmarkMs) / this.halfLifeMs);
+    const byTime = 2 ** ((nowMs - this.landmarkMs) / this.halfLifeMs);
+    this.haste = Math.max(this.haste, this.total / this.samplesMax / byTime);
+    this.weight = byTime * this.haste;
     if (this.weight > WEIGHT_MAX) this.rescale(nowMs);
     const bucket = bucketOf(durationMs);
     to[bucket] = (to[bucket] as number) + this.weight;
@@ -110,6 +123,7 @@ export class Quantiles {
     }
     this.landmarkMs = nowMs;
     this.weight = 1;
+    this.haste = 1;
   }
 }
 

@@ -6,7 +6,7 @@
  */
 
 import { assert } from "../../util/assert.js";
-import { Quantiles } from "../../util/quantile.js";
+import { HEDGE_SAMPLES_MAX, Quantiles } from "../../util/quantile.js";
 import { TransientSet } from "../../util/transient-map.js";
 import type { Limits } from "../config/limits.js";
 import type { Clock, Meter, NodeId } from "../ports.js";
@@ -207,7 +207,7 @@ export class Latencies {
     if (known !== undefined) return known;
     const replica: Replica = {
       node,
-      quantiles: new Quantiles(this.limits.latencyHalfLifeMs),
+      quantiles: new Quantiles(this.limits.latencyHalfLifeMs, HEDGE_SAMPLES_MAX),
       unanswered: new TransientSet(),
       estimates: new Map(),
       lost: false,

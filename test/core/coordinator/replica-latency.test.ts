@@ -169,3 +169,11 @@ test("ended calls are forgotten, so memory does not grow with the number of call
   const nowMs = answer(latencies, "a1", 1, 10_000);
   assert.equal(latencies.describe("a1", nowMs).unanswered, 0);
 });
+
+test("the usual time falls within seconds after a busy spell, however many calls that has had", () => {
+  const latencies = latenciesOf();
+  for (let index = 0; index < 50_000; index++)
+    latencies.onAnswered(latencies.onAsked("a1", index / 10), index / 10 + 15);
+  const nowMs = answer(latencies, "a1", 3, 4000, 5015);
+  assert.ok(latencies.usualMs("a1", 0.95, nowMs) <= 3 * QUANTILE_ERROR);
+});
