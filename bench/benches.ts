@@ -118,7 +118,7 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       load: () => import("./membership/start-time.js"),
     },
     release: {
-      purpose: "CPU time of a get and a put, and the hedged tail, beside the last release (needs git's history)",
+      purpose: "rate and CPU time of gets and puts, and the hedged tail, beside the last release (needs git's history)",
       load: () => import("./release/release.js"),
     },
     soak: {

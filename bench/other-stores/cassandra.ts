@@ -41,6 +41,7 @@ export async function startCassandra(keep: Keep, say: (text: string) => void): P
   return {
     about: `Cassandra ${VERSION}: one, or two of three replicas. It syncs its log to disk every 10 s.`,
     warmUpMs: 50_000,
+    hasSlowSpells: true,
     pids,
     folders: HOSTS.map((host) => join(folder.path, host, "data")),
     access: { client: DRIVER.name, folder: library, addresses: HOSTS.map((host) => `${host}:${clientPort}`) },

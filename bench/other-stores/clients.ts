@@ -70,7 +70,7 @@ export async function clientOf(access: Access): Promise<StoreClient> {
 
 async function murmur(access: Access): Promise<StoreClient> {
   const MurmurClient = await clientIn(access);
-  const bucket = new MurmurClient({ nodes: access.addresses }).bucket("values");
+  const bucket = new MurmurClient({ nodes: access.addresses, token: access.token }).bucket("values");
   return {
     read: async (key, consistency) => (await bucket.get(key, { consistency })).value,
     write: (key, value, consistency) => bucket.put(key, value, { consistency }),

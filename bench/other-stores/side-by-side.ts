@@ -6,39 +6,28 @@
  * Cassandra and Redis answer a write before it is on disk, as MurmurDB does with `durability: os`, and etcd syncs it first,
  * as MurmurDB does by default.
  */
-import { fileURLToPath } from "node:url";
 import { samplesFor } from "../../src/testing/load/report.js";
 import { type Build, lastRelease, THIS_BUILD } from "../release/builds.js";
 import { ChosenStores, chosenRows, commandOf } from "../shared/choice.js";
-import { ClientProcess } from "../shared/client-process.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
 import { residentMib } from "../shared/process-usage.js";
 import type { BenchOptions, Result } from "../shared/report.js";
 import { detailTable, quantileOf, ratioTable, samplesOf } from "../shared/round-tables.js";
 import { type Arm, Rounds } from "../shared/rounds.js";
 import { spreadOf } from "../shared/spread.js";
-import type { Arrivals, LoadOrder, LoadReport, Requests } from "./load.js";
+import { type Case as PlainCase, type Kind as PlainKind, type Running, VALUE_BYTES, warmArms } from "./arms.js";
 import { STALL_MS, stalling } from "./stall.js";
-import { NODES, type Store } from "./store.js";
+import { NODES } from "./store.js";
 import { PEERS, startMurmur } from "./stores.js";
 
-interface Kind extends Requests {
-  readonly name: string;
+interface Kind extends PlainKind {
   readonly peers: readonly string[];
   /** That of MurmurDB. The default is `os`. */
   readonly durability?: "group";
 }
 
-interface Case {
-  readonly name: string;
+interface Case extends PlainCase {
   readonly kind: Kind;
-  readonly arrivals: Arrivals;
-}
-
-interface Running extends Store {
-  readonly name: string;
-  /** The rows in which it takes part. */
-  readonly cases: readonly Case[];
 }
 
 const READ_QUORUM: Kind = { name: "read-quorum", readShare: 1, level: "QUORUM", peers: ["cassandra", "etcd"] };
@@ -58,8 +47,6 @@ const STALL = {
 } as const satisfies Case;
 const TAIL = 0.999;
 const TUNED_AFTER_MS = 10;
-const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
-const VALUE_BYTES = 100;
 
 export async function run(options: BenchOptions): Promise<Result> {
   const { quick, tiny, choice } = options;
@@ -72,8 +59,10 @@ export async function run(options: BenchOptions): Promise<Result> {
   return closingAfter(async (keep) => {
     const stores = await startAll(keep, cases, chosen, rounds.say);
     const all: Arm[] = [];
-    for (const store of stores) all.push(...(await warmArms(keep, store, rounds, keys, Math.max(...flights))));
-    const arms = cases.flatMap(({ name }) => all.filter(({ row }) => row === name));
+    for (const store of stores) all.push(...(await warmArms(keep, store, rounds, keys)));
+    const arms = cases
+      .flatMap(({ name }) => all.filter(({ row }) => row === name))
+      .map((arm) => (arm.row === STALL.name ? withStalls(arm) : arm));
     const healthy = arms.filter(({ row }) => row !== STALL.name);
     const stalled = arms.filter(({ row }) => row === STALL.name);
     await rounds.alternate(healthy);
@@ -114,7 +103,8 @@ async function startAll(
     say(`starting ${build.name}`);
     for (const durability of ["os", "group"] as const) {
       const cases = all.filter(({ kind }) => (kind.durability ?? "os") === durability);
-      if (cases.length > 0) stores.push({ ...(await startMurmur(keep, build, durability)), name: build.name, cases });
+      if (cases.length > 0)
+        stores.push({ ...(await startMurmur(keep, build, { durability })), name: build.name, cases });
     }
   };
   // This build takes its turns between those of the release and of the first peer.
@@ -145,19 +135,8 @@ function tuned({ name, pids, access }: Running): Running {
   };
 }
 
-/** Fills a store, warms it up with `inFlight` requests of each of its kinds, and returns its arms. */
-async function warmArms(keep: Keep, store: Running, rounds: Rounds, keys: number, inFlight: number): Promise<Arm[]> {
-  const generator = keep(new ClientProcess<LoadOrder, LoadReport>(GENERATOR));
-  const loadOf = (requests: Requests, arrivals: Arrivals) => (lastingMs: number) =>
-    generator.run({ access: store.access, keys, valueBytes: VALUE_BYTES, requests, arrivals, lastingMs });
-  const kinds = new Map(store.cases.map(({ kind }) => [kind.name, loadOf(kind, { inFlight })]));
-  rounds.say(`filling ${store.name}`);
-  await rounds.warm(store, [...kinds.values()]);
-  return store.cases.map(({ name, kind, arrivals }) => {
-    const load = loadOf(kind, arrivals);
-    const stalled = (lastingMs: number) => stalling(store.pids.at(-1) as number, load(lastingMs));
-    return { row: name, store, load: name === STALL.name ? stalled : load, rounds: [] };
-  });
+function withStalls(arm: Arm): Arm {
+  return { ...arm, load: (lastingMs) => stalling(arm.store.pids.at(-1) as number, arm.load(lastingMs)) };
 }
 
 /** A stall alone delays far fewer than half of the reads. */

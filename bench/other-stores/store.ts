@@ -12,6 +12,7 @@ export interface Store {
   readonly folders?: readonly string[];
   /** See `Contender`. */
   readonly warmUpMs: number;
+  readonly hasSlowSpells?: boolean;
 }
 
 /** How a load generator reaches a store. */
@@ -20,6 +21,8 @@ export interface Access {
   /** The folder where the npm package of that name is installed, or that of a build of MurmurDB. */
   readonly folder: string;
   readonly addresses: readonly string[];
+  /** The access token, if the nodes need one. */
+  readonly token?: string | undefined;
   /** Cassandra's coordinators and its driver ask another node after this time. Without it, both keep their defaults. */
   readonly speculatesAfterMs?: number;
 }

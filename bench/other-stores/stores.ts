@@ -19,13 +19,19 @@ const ABOUT = {
   group: "write-synced: a cluster of MurmurDB that syncs each write to disk before it answers, at QUORUM.",
 } as const;
 
-export async function startMurmur(keep: Keep, build: Build, durability: "group" | "os"): Promise<Store> {
-  const cluster = await benchCluster(keep, { nodes: NODES, durability }, build);
+export interface Setup {
+  readonly durability: "group" | "os";
+  readonly hasTokens?: boolean;
+}
+
+export async function startMurmur(keep: Keep, build: Build, { durability, hasTokens }: Setup): Promise<Store> {
+  const tokens = hasTokens ? { bench: ["read:values", "write:values"] } : undefined;
+  const cluster = await benchCluster(keep, { nodes: NODES, durability, tokens }, build);
   return {
     about: ABOUT[durability],
     warmUpMs: NODE_WARM_UP_MS,
     pids: pidsOf(cluster),
-    access: { client: "murmurdb", folder: build.folder, addresses: cluster.urls },
+    access: { client: "murmurdb", folder: build.folder, addresses: cluster.urls, token: cluster.tokens.bench },
   };
 }
 

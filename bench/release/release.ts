@@ -1,45 +1,44 @@
 /** This build beside the last release, in alternating rounds: whether requests have become dearer, or the tail longer. */
-import type { BenchOptions, Result } from "../shared/report.js";
+import { VALUE_BYTES } from "../other-stores/arms.js";
+import { NODES } from "../other-stores/store.js";
+import { BadChoice, chosenRows, commandOf } from "../shared/choice.js";
+import type { BenchOptions, Result, Table } from "../shared/report.js";
+import { detailTable, ratioTable, samplesOf } from "../shared/round-tables.js";
+import { Rounds } from "../shared/rounds.js";
 import { builds } from "./builds.js";
 import { hedgedTails, type TailPlan } from "./hedged-tail.js";
-import { type CostPlan, requestCosts } from "./request-cost.js";
+import { COST_CASES, requestCosts, SETUPS_NOTE } from "./request-cost.js";
+
+const TAIL = { name: "tail" };
 
 export async function run(options: BenchOptions): Promise<Result> {
-  const say = options.onProgress ?? (() => {});
-  const { cost, tail } = planOf(options);
-  say("compiling the last release");
+  const { quick, tiny, choice } = options;
+  if (choice?.stores !== undefined) throw new BadChoice("--stores: this bench always runs beside the last release");
+  // The tests need to see only that both builds start with tokens, and that the last release still understands the command.
+  const usual = tiny ? COST_CASES.filter(({ name }) => name === "tokens/write-quorum/1") : COST_CASES;
+  const rows = chosenRows([...usual, TAIL], choice);
+  const cases = usual.filter((each) => rows.includes(each));
+  const rounds = new Rounds(options);
+  rounds.say("compiling the last release");
   const both = builds();
-  const { table, notes } = await requestCosts(both, cost, say);
-  // The tests need to see only that the last release still understands the command.
-  const tails = await hedgedTails(options.tiny ? both.slice(1) : both, tail, say);
-  return {
-    ...table,
-    name: "release",
-    command: "npm run bench -- release",
-    more: [tails],
-    notes: [
-      `${cost.nodes} nodes with fsync, ${cost.keys} keys of 100 bytes. ${cost.rounds} alternating rounds of ${cost.roundMs} ms, and ${tail.runs} runs for the tail; median (least - most).`,
-      "ratio: this build, divided by the release in the same round. us: CPU time per request.",
-      ...notes,
-    ],
-  };
+  const keys = tiny ? 16 : quick ? 1000 : 10_000;
+  const { arms, notes } = await requestCosts(both, cases, rounds, keys);
+  const tables: Table[] = [];
+  if (arms.length > 0) tables.push(ratioTable(`This build beside ${both[1].name}`, arms), detailTable(arms));
+  if (rows.includes(TAIL)) tables.push(await hedgedTails(tiny ? both.slice(1) : both, tailPlanOf(options), rounds.say));
+  const [first, ...more] = tables as [Table, ...Table[]];
+  const onCosts = [
+    `${NODES} nodes that hold all ${keys} keys of ${VALUE_BYTES} bytes. The number in a row's name is that of the requests in flight.`,
+    SETUPS_NOTE,
+    ...notes,
+    ...rounds.notesOn(arms),
+  ];
+  const command = commandOf("release", choice);
+  return { ...first, name: "release", command, more, notes: arms.length > 0 ? onCosts : [], samples: samplesOf(arms) };
 }
 
-function planOf({ quick, tiny }: BenchOptions): { cost: CostPlan; tail: TailPlan } {
-  if (tiny) {
-    return {
-      cost: { nodes: 1, keys: 16, rounds: 1, roundMs: 20, warmUpRoundsMax: 1 },
-      tail: { nodes: 3, runs: 1, flags: ["--seconds", "1", "--warm-up", "0", "--keys", "20", "--rate", "50"] },
-    };
-  }
-  if (quick) {
-    return {
-      cost: { nodes: 3, keys: 1000, rounds: 2, roundMs: 500, warmUpRoundsMax: 4 },
-      tail: { nodes: 5, runs: 1, flags: ["--seconds", "3", "--keys", "1000"] },
-    };
-  }
-  return {
-    cost: { nodes: 3, keys: 50_000, rounds: 5, roundMs: 5000, warmUpRoundsMax: 6 },
-    tail: { nodes: 5, runs: 3, flags: ["--seconds", "12"] },
-  };
+function tailPlanOf({ quick, tiny }: BenchOptions): TailPlan {
+  if (tiny) return { nodes: 3, runs: 1, flags: ["--seconds", "1", "--warm-up", "0", "--keys", "20", "--rate", "50"] };
+  if (quick) return { nodes: 5, runs: 1, flags: ["--seconds", "3", "--keys", "1000"] };
+  return { nodes: 5, runs: 3, flags: ["--seconds", "12"] };
 }

@@ -4,13 +4,21 @@
 const LEVEL_ROUNDS = 2;
 const RISE = 1.05;
 
-/** `round` resolves with its rate. The result says whether that has stopped rising within `roundsMax` rounds. */
-export async function warmUp(round: () => Promise<number>, roundsMax: number): Promise<boolean> {
-  const rates: number[] = [];
-  while (rates.length < roundsMax) {
-    rates.push(await round());
-    const best = Math.max(0, ...rates.slice(0, -LEVEL_ROUNDS));
-    if (rates.slice(-LEVEL_ROUNDS).every((rate) => rate < RISE * best)) return true;
+/**
+ * `round` resolves with its rate, or with several figures that rise as the store gets warm. The result says whether all
+ * have stopped rising within `roundsMax` rounds.
+ */
+export async function warmUp(round: () => Promise<number | readonly number[]>, roundsMax: number): Promise<boolean> {
+  const rounds: number[][] = [];
+  while (rounds.length < roundsMax) {
+    const figures = [await round()].flat();
+    rounds.push(figures);
+    if (figures.every((_, at) => isLevel(rounds.map((each) => each[at] as number)))) return true;
   }
   return false;
+}
+
+function isLevel(figures: readonly number[]): boolean {
+  const best = Math.max(0, ...figures.slice(0, -LEVEL_ROUNDS));
+  return figures.slice(-LEVEL_ROUNDS).every((figure) => figure < RISE * best);
 }

@@ -36,6 +36,7 @@ export interface GrowingStore {
   readonly folders: readonly string[];
   /** See `Contender`. */
   readonly warmUpMs: number;
+  readonly hasSlowSpells?: boolean;
   pids(): readonly (number | undefined)[];
   /** Starts the nodes anew, with the first `keys` keys. Undefined: the store is filled by requests alone. */
   readonly fill?: (keys: number) => Promise<void>;

@@ -1,6 +1,6 @@
 /** The files of a store: their size, and whether the operating system has them in its page cache. */
 import { spawnSync } from "node:child_process";
-import { closeSync, fdatasyncSync, openSync, readdirSync, readSync, statSync } from "node:fs";
+import { closeSync, fdatasyncSync, fstatSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -17,10 +17,15 @@ export function evict(folders: readonly string[]): void {
   });
 }
 
+/**
+ * Reads the files from their ends. Read forwards, Linux caches a file in large pieces, and a checkpoint then dirties a
+ * whole piece for each page. A running node has read its pages one by one.
+ */
 export function warm(folders: readonly string[]): void {
-  const part = Buffer.allocUnsafe(2 ** 20);
+  const part = Buffer.allocUnsafe(2 ** 18);
   eachFile(folders, (file) => {
-    while (readSync(file, part) > 0);
+    for (let index = Math.floor(fstatSync(file).size / part.length); index >= 0; index--)
+      readSync(file, part, 0, part.length, index * part.length);
   });
 }
 

@@ -151,8 +151,8 @@ function allAtRest(stores: readonly Running[], { rounds: { patience } }: Plan): 
 async function measure(steps: readonly Step[], plan: Plan): Promise<void> {
   const { cases, rounds } = plan;
   for (const step of steps) {
-    const { name, warmUpMs, folders } = step.store;
-    const store = { name, warmUpMs, pids: step.store.pids() };
+    const { name, warmUpMs, hasSlowSpells, folders } = step.store;
+    const store = { name, warmUpMs, hasSlowSpells, pids: step.store.pids() };
     const loadOf = (request: Case["request"]) => (lastingMs: number) => send(step, plan, { request, lastingMs });
     warm(folders);
     await rounds.warm(store, [...new Set(cases.map(({ request }) => request))].map(loadOf));

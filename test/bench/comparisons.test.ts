@@ -82,3 +82,23 @@ test("a call that never wins ends with its round", async () => {
   const { answers, failures, runs } = await commits([call], 1000, 0, () => nowMs);
   assert.deepEqual([answers, failures, runs], [0, 0, 4]);
 });
+
+test("a round in which a peer needs over twice its usual CPU time is repeated, with the others of its row", async () => {
+  const [ours, peer] = [
+    armOf("this build"),
+    armOf("peer", { store: { name: "peer", pids: [], warmUpMs: 0, hasSlowSpells: true } }),
+  ];
+  const micros = new Map([
+    [ours, [50, 10, 11, 12]],
+    [peer, [10, 21, 19, 12]],
+  ]);
+  const rounds = new Rounds({ quick: true, tiny: true, choice: { rounds: 3 } });
+  rounds.measure = async (arm) => void arm.rounds.push(roundOf(1, { serversMicros: micros.get(arm)?.shift() }));
+  await rounds.alternate([ours, peer]);
+  const kept = [ours, peer].map((arm) => arm.rounds.map(({ serversMicros }) => serversMicros).join());
+  assert.deepEqual(kept, ["50,11,12", "10,19,12"]);
+  assert.match(
+    rounds.notesOn([]).join(),
+    /peer: it needed over twice its usual CPU time; 1 of its rounds were left out, and 3 count/,
+  );
+});

@@ -1,0 +1,43 @@
+/** The arms of a running store: its load generator, filled and warmed up, with one load for each of its rows. */
+import { fileURLToPath } from "node:url";
+import { ClientProcess } from "../shared/client-process.js";
+import type { Keep } from "../shared/closing.js";
+import type { Arm, Rounds } from "../shared/rounds.js";
+import type { Arrivals, LoadOrder, LoadReport, Requests } from "./load.js";
+import type { Store } from "./store.js";
+
+export interface Kind extends Requests {
+  readonly name: string;
+}
+
+export interface Case {
+  readonly name: string;
+  readonly kind: Kind;
+  readonly arrivals: Arrivals;
+}
+
+export interface Running extends Store {
+  readonly name: string;
+  /** The rows in which it takes part. */
+  readonly cases: readonly Case[];
+}
+
+export const VALUE_BYTES = 100;
+const WARMING_IN_FLIGHT = 64;
+const GENERATOR = fileURLToPath(new URL("./load-child.js", import.meta.url));
+
+/** Fills a store, warms it up with each of its kinds, and returns its arms. */
+export async function warmArms(keep: Keep, store: Running, rounds: Rounds, keys: number): Promise<Arm[]> {
+  const generator = keep(new ClientProcess<LoadOrder, LoadReport>(GENERATOR));
+  const loadOf = (requests: Requests, arrivals: Arrivals) => (lastingMs: number) =>
+    generator.run({ access: store.access, keys, valueBytes: VALUE_BYTES, requests, arrivals, lastingMs });
+  const kinds = new Map(store.cases.map(({ kind }) => [kind.name, loadOf(kind, { inFlight: WARMING_IN_FLIGHT })]));
+  rounds.say(`filling ${store.name}`);
+  await rounds.warm(store, [...kinds.values()]);
+  return store.cases.map(({ name, kind, arrivals }) => ({
+    row: name,
+    store,
+    load: loadOf(kind, arrivals),
+    rounds: [],
+  }));
+}
