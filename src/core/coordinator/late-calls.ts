@@ -6,6 +6,7 @@
  */
 
 import { wordAt } from "../../util/bytes.js";
+import { TokenBucket } from "../../util/token-bucket.js";
 import type { NodeId } from "../ports.js";
 import { bucketOfRow, TOKEN_OFFSET } from "../replica/rows.js";
 import type { Request } from "../rpc/messages.js";
@@ -14,6 +15,11 @@ import type { SentCall } from "../rpc/rpc.js";
 /** A request may consist of several rounds, so a call is late at this share of the time at which a request is slow. */
 const LATE_SHARE = 0.2;
 const CALLS_MAX = 2048;
+/**
+ * Under load the usual call is late, and to note each would add to the load. So of the calls that cannot make a request
+ * slow by themselves, only a burst is noted whole, and then so many in a second.
+ */
+const SAMPLED_PER_SECOND = 100;
 
 /** The calls that a request makes: those about its rows and tickets, and those of its kinds in its bucket or in any. */
 export interface CallFilter {
@@ -50,12 +56,16 @@ export class LateCalls {
   private readonly calls: LateCall[] = [];
   private next = 0;
   private readonly lateMs: number;
+  private readonly samples = new TokenBucket(CALLS_MAX);
+  private sampledMs = 0;
 
-  constructor(slowRequestMs: number) {
+  constructor(private readonly slowRequestMs: number) {
     this.lateMs = slowRequestMs * LATE_SHARE;
   }
 
   onEnded(sent: SentCall, nowMs: number, isAnswered: boolean): void {
+    const tookMs = nowMs - sent.sentMs;
+    if (tookMs < this.lateMs || (tookMs < this.slowRequestMs && !this.takesSample(nowMs))) return;
     const call = this.ifLate(sent, nowMs, isAnswered);
     if (call === undefined) return;
     this.calls[this.next] = call;
@@ -78,6 +88,13 @@ export class LateCalls {
     const own = calls.filter(isOwn).sort((one, other) => one.sentMs - other.sentMs);
     const nodes = [...new Set(own.map(({ to }) => to))];
     return nodes.map((node) => waitFor(node, own, sinceMs)).sort((one, other) => other.ms - one.ms);
+  }
+
+  private takesSample(nowMs: number): boolean {
+    const earned = (Math.max(0, nowMs - this.sampledMs) / 1000) * SAMPLED_PER_SECOND;
+    this.samples.earn(100 * earned);
+    this.sampledMs = nowMs;
+    return this.samples.spend();
   }
 
   private ifLate({ to, request, sentMs }: SentCall, endedMs: number, isAnswered: boolean): LateCall | undefined {

@@ -21,7 +21,12 @@ export function rowOfPage(cell: Uint8Array, name: Uint8Array): Uint8Array {
 }
 
 export function isPageRow(row: Uint8Array): boolean {
-  return row.at(-1 - PAGE_NAME_BYTES) === 0xff && isRow(row) && sortOfRow(row).length === 1 + PAGE_NAME_BYTES;
+  return (
+    row.length > PAGE_NAME_BYTES &&
+    row[row.length - 1 - PAGE_NAME_BYTES] === 0xff &&
+    isRow(row) &&
+    sortOfRow(row).length === 1 + PAGE_NAME_BYTES
+  );
 }
 
 /**

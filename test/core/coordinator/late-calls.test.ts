@@ -99,3 +99,16 @@ test("the calls of a bucket that was dropped and made again are found under its 
   const ring = { topology: { drops: { generations: new Map([[BUCKET, { step: 7 }]]) } } } as unknown as Ring;
   assert.match(callFilterOf({ work: "list", bucket: BUCKET }, ring).bucket ?? "", /^orders.7$/);
 });
+
+test("when the usual call is late, only samples are noted, but each call that is slow by itself", () => {
+  const calls = new LateCalls(100);
+  const rows = [new Uint8Array(16)];
+  const end = (to: string, sentMs: number, nowMs: number) =>
+    calls.onEnded({ to, sentMs, request: { kind: "read", rows } }, nowMs, true);
+  for (let index = 0; index < 3000; index++) end("n1", 270, 300);
+  end("n2", 270, 300);
+  end("n3", 200, 300);
+  end("n4", 280, 310);
+  const waits = calls.waits({ rows, tickets: [], kinds: [], bucket: undefined }, [], 100, 310);
+  assert.deepEqual(waits.map(({ node }) => node).sort(), ["n1", "n3", "n4"]);
+});
