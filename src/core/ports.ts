@@ -24,6 +24,8 @@ export interface Clock {
   wallMs(): number;
   /** Calls `fn` once, after `delayMs` or later. After a pause of the process, waiting network input comes first. */
   after(delayMs: number, fn: () => void): Cancel;
+  /** Like a delay of 0, but `fn` runs before the commits and messages that are due. So its own can join them. */
+  beforeOutputs?(fn: () => void): void;
 }
 
 export interface Random {

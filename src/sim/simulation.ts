@@ -210,7 +210,9 @@ class Simulation {
     if (script.shape.dropGapMs !== undefined) this.beginDropClients(script.shape.dropGapMs);
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {
-      cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));
+      // Nothing runs between the steps of one moment, so that their requests arrive together.
+      const isLater = step.atMs !== script.steps[index - 1]?.atMs;
+      if (isLater) cluster.clock.runUntil(Math.max(cluster.clock.nowMs(), fromMs + step.atMs));
       this.apply(step);
       const wrong =
         this.checker.violations[0] ??

@@ -14,6 +14,8 @@ export interface NoRoom {
 export interface Allowance {
   /** Whether memory is so short that a large row would probably be read in vain. */
   readonly isTight: boolean;
+  /** Whether reads have met large rows lately. */
+  readonly expectsLargeRows: boolean;
   /** Whether to look up the size of the next row before asking its owners. */
   wantsEstimate(): boolean;
   /** Asks for room for states that have arrived, or that are expected. Returns undefined if there is room. */
@@ -28,6 +30,10 @@ export class SharedAllowance implements Allowance {
 
   get isTight(): boolean {
     return this.all[0]?.isTight === true;
+  }
+
+  get expectsLargeRows(): boolean {
+    return this.all[0]?.expectsLargeRows === true;
   }
 
   wantsEstimate(): boolean {

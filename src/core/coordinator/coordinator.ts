@@ -134,16 +134,16 @@ export interface RowLocation {
   readonly otherLayoutOwners: readonly Owner[] | undefined;
 }
 
-/** The row of a key or cell, and its owners in preference order. The key is hashed here, once for each request. */
-export function locate(
-  parts: CoordinatorParts,
-  { bucket, key, sort = NO_BYTES }: Pick<ReadRequest, "bucket" | "key" | "sort">,
-  lateNode?: NodeId,
-): RowLocation {
-  const { ring } = parts;
-  const placement = ring.placementOf(bucket);
-  const row = encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket, key, sort });
-  return locateRow(parts, row, lateNode);
+type CellAddress = Pick<ReadRequest, "bucket" | "key" | "sort">;
+
+/** The row of a key or cell, and its owners in preference order. */
+export function locate(parts: CoordinatorParts, address: CellAddress, lateNode?: NodeId): RowLocation {
+  return locateRow(parts, rowOf(parts, address), lateNode);
+}
+
+/** The key is hashed here, once for each request. */
+export function rowOf({ ring }: CoordinatorParts, { bucket, key, sort = NO_BYTES }: CellAddress): Uint8Array {
+  return encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
 }
 
 /** The owners of a row, or of a position. For `lateNode`, see `ReadRequest`. */

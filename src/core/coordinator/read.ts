@@ -9,6 +9,7 @@
 
 import { assert } from "../../util/assert.js";
 import { DEFAULT_HEDGE } from "../config/cluster.js";
+import type { Level } from "../config/limits.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import { bucketOfRow, keyOfRow, sortOfRow } from "../replica/rows.js";
@@ -22,6 +23,7 @@ import {
   isAgreed,
   locate,
   refusalToBegin,
+  rowOf,
 } from "./coordinator.js";
 import { type Plan, planFor } from "./quorum.js";
 import { type Repaired, RepairingRead } from "./read-repair.js";
@@ -40,21 +42,38 @@ export function read(
   ownAnswer?: OwnAnswer,
 ): void {
   if (isAgreed(parts, request.bucket) && parts.agreement.beginsRead(parts, request, done)) return;
-  const onFound = (found: StateOutcome) => {
-    if (!found.ok) return done(found);
-    const { state, replicas, repaired } = found;
-    const lattice = parts.latticeOf(request.bucket);
-    if (state === lattice.bottom && parts.lostData.covers(() => locate(parts, request).row)) {
-      return done({
-        ok: false,
-        failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas },
-      });
-    }
-    const viewOf = (request.isInParts === true && lattice.viewInParts) || lattice.view;
-    const view = viewOf(state, parts.hybridClock.nowMs());
-    done({ ok: true, view, replicas, repaired });
-  };
-  readState(parts, request, onFound, ownAnswer);
+  readState(parts, request, (found) => done(outcomeOf(parts, request, found)), ownAnswer);
+}
+
+/**
+ * Reads a key at ONE from this node's own replica, without a plan: this node would be the first owner of any. Returns
+ * undefined if the read needs `read`. The caller knows that no partition moves.
+ */
+export function readAtOnce(
+  parts: CoordinatorParts,
+  request: ReadRequest,
+  ownAnswer: OwnAnswer,
+): ReadOutcome | undefined {
+  if (isAgreed(parts, request.bucket) || refusalToBegin(parts, request, parts.refusal()) !== undefined)
+    return undefined;
+  const found = readHere(parts, request, rowOf(parts, request), ownAnswer);
+  return found && outcomeOf(parts, request, found);
+}
+
+/** Whether any one replica meets this level, provided that it is in the coordinator's datacenter. */
+export function isLevelOne(level: Level): boolean {
+  return level === "ONE" || level === "LOCAL_ONE";
+}
+
+function outcomeOf(parts: CoordinatorParts, request: ReadRequest, found: StateOutcome): ReadOutcome {
+  if (!found.ok) return found;
+  const { state, replicas, repaired } = found;
+  const lattice = parts.latticeOf(request.bucket);
+  if (state === lattice.bottom && parts.lostData.covers(() => rowOf(parts, request))) {
+    return { ok: false, failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas } };
+  }
+  const viewOf = (request.isInParts === true && lattice.viewInParts) || lattice.view;
+  return { ok: true, view: viewOf(state, parts.hybridClock.nowMs()), replicas, repaired };
 }
 
 /** Reads the merged state itself, for callers that change it. */
@@ -96,6 +115,10 @@ function readHere(
   const askedMs = clock.nowMs();
   const answer = ownAnswer(row);
   if (answer === undefined || answer.status === "damaged") return undefined;
+  // Several reads may run in this turn, and each must see what those before it hold.
+  const noRoom = request.allowance?.take(answer.state?.length ?? 0, "arrived");
+  if (noRoom !== undefined)
+    return { ok: false, failure: failureBeforeSending(noRoom.kind, request.level, noRoom.detail) };
   parts.budget.earn(request.hedge.budgetPercent);
   const lattice = parts.latticeOf(request.bucket);
   const state = answer.state === undefined ? lattice.bottom : lattice.decode(answer.state);

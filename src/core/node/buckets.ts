@@ -192,11 +192,18 @@ export function latticesOf(
   config: ClusterConfig,
   settingsOf: SettingsOf = (bucket) => config.buckets.get(bucket) ?? config.defaults,
 ): (bucket: string) => AnyLattice {
+  // One request asks a dozen times. Changed settings are new objects.
+  let last: { readonly settings: BucketConfig; readonly lattice: AnyLattice } | undefined;
   return (bucket) => {
     const settings = settingsOf(bucket);
-    if (settings.cells === "register" && !settings.isAgreed) return CLEARABLE_CELLS;
-    const lattice = latticeNamed(latticeNameOf(settings));
-    assert(lattice !== undefined, "the cluster file was checked for unknown types");
-    return lattice;
+    if (settings !== last?.settings) last = { settings, lattice: latticeWith(settings) };
+    return last.lattice;
   };
+}
+
+function latticeWith(settings: BucketConfig): AnyLattice {
+  if (settings.cells === "register" && !settings.isAgreed) return CLEARABLE_CELLS;
+  const lattice = latticeNamed(latticeNameOf(settings));
+  assert(lattice !== undefined, "the cluster file was checked for unknown types");
+  return lattice;
 }

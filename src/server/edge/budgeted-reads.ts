@@ -40,7 +40,12 @@ export class BudgetedReads {
     >,
   ) {}
 
-  readonly read: NodeApi["read"] = (request, done) => this.fetch(new KeyPlan(this.node, request), done);
+  readonly read: NodeApi["read"] = (request, done) => {
+    // A small value that is answered at once needs no account.
+    const found = this.budget.isTight ? undefined : this.node.readAtOnce?.(request);
+    if (found !== undefined && (sizeOfRead(found) ?? 0) <= SMALL_BYTES_MAX) done(found);
+    else this.fetch(new KeyPlan(this.node, request, found), done);
+  };
 
   readonly readTogether: NodeApi["readTogether"] = (request, done) =>
     this.fetch(
@@ -196,8 +201,10 @@ class KeyPlan implements FetchPlan<ReadOutcome> {
   constructor(
     private readonly node: NodeApi,
     private readonly request: ReadRequest,
+    /** The outcome of the first run, if it is known already. */
+    private found: ReadOutcome | undefined,
   ) {
-    this.step = node.step;
+    this.step = request.checkedAtStep ?? node.step;
   }
 
   get waitMs(): number {
@@ -205,7 +212,10 @@ class KeyPlan implements FetchPlan<ReadOutcome> {
   }
 
   run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
-    this.node.read(readWithin(this.request, allowance, waitedMs, this.step), done);
+    const { found } = this;
+    this.found = undefined;
+    if (found === undefined) this.node.read(readWithin(this.request, allowance, waitedMs, this.step), done);
+    else done(found);
   }
 
   sizeOf(outcome: ReadOutcome): number | undefined {

@@ -179,6 +179,10 @@ class Attempt implements Allowance {
     return this.budget.isTight;
   }
 
+  get expectsLargeRows(): boolean {
+    return this.budget.expectsLargeRows;
+  }
+
   wantsEstimate(): boolean {
     return this.budget.wantsEstimate();
   }
@@ -265,6 +269,10 @@ export class ReadBudget {
 
   get isTight(): boolean {
     return this.waitingRequests > 0 || this.usedBytes > TIGHT_SHARE * this.limits.readBytesPendingMax;
+  }
+
+  get expectsLargeRows(): boolean {
+    return this.readsSinceLarge < WARY_READS || this.isTight;
   }
 
   wantsEstimate(): boolean {

@@ -17,6 +17,7 @@ import { performance } from "node:perf_hooks";
 import type { Cancel, Clock } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
+import { atEndOfPass } from "./end-of-pass.js";
 
 export class RealClock implements Clock {
   constructor(private readonly wallOffsetMs = 0) {}
@@ -36,6 +37,10 @@ export class RealClock implements Clock {
     if (delayMs <= 0) timer.onElapsed();
     else timer.arm(delayMs);
     return () => timer.cancel();
+  }
+
+  beforeOutputs(fn: () => void): void {
+    atEndOfPass("requests", fn);
   }
 }
 

@@ -129,6 +129,8 @@ class Family {
   private labelNames: readonly string[] | undefined;
   readonly all: Series[] = [];
   private readonly root: Branch = { below: new Map(), series: undefined };
+  /** Hot paths make their labels once, and mostly count the series that they have counted last. */
+  private last: { readonly labels: Labels; readonly series: Series } | undefined;
 
   constructor(
     readonly name: string,
@@ -137,6 +139,11 @@ class Family {
   ) {}
 
   series(labels: Labels): Series {
+    if (labels !== this.last?.labels) this.last = { labels, series: this.find(labels) };
+    return this.last.series;
+  }
+
+  private find(labels: Labels): Series {
     this.labelNames ??= Object.keys(labels);
     let branch = this.root;
     for (const name of this.labelNames) {

@@ -141,6 +141,10 @@ const OVERLOAD: Metrics = {
   murmur_breaker_openings_total: counter("How often the circuit breaker of a peer opened.", { peer: PEER }),
   murmur_breaker_open: gauge("1 while the circuit breaker of a peer is open, else 0.", { peer: PEER }),
   murmur_reads_coalesced_total: counter("Reads that shared the quorum request of another read of the same key."),
+  murmur_requests_gathered_total: counter(
+    "Reads and writes that arrived together, and shared their messages to peers.",
+  ),
+  murmur_requests_direct_total: counter("Gets, puts and deletes that were answered on the direct path."),
   murmur_reads_cached_total: counter("Reads of hot keys that were answered from the cache."),
 };
 

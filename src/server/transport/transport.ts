@@ -15,6 +15,7 @@ import type { SharedSettings } from "../../core/membership/shared-settings.js";
 import type { Ability, Cancel, Clock, Lane, Log, Meter, NodeId, PeerAddress, Transport } from "../../core/ports.js";
 import { assert } from "../../util/assert.js";
 import type { Random } from "../../util/seeded-random.js";
+import { atEndOfPass } from "../system/end-of-pass.js";
 import { Acceptor } from "./acceptor.js";
 import {
   abridged,
@@ -85,7 +86,6 @@ export class TcpTransport implements Transport {
   private queued: Link[] = [];
   /** Links with released frames. */
   private ready: Link[] = [];
-  private flushing: NodeJS.Immediate | undefined;
   private cancelTick: Cancel | undefined;
   private isClosed = false;
   /** The number of frames that were dropped, because their peer is unknown. */
@@ -207,12 +207,12 @@ export class TcpTransport implements Transport {
 
   release(): void {
     if (this.queued.length === 0) return;
+    if (this.ready.length === 0) atEndOfPass("transport", () => this.flush());
     for (const link of this.queued) {
       link.release();
       if (!this.ready.includes(link)) this.ready.push(link);
     }
     this.queued = [];
-    this.flushing ??= setImmediate(() => this.flush());
   }
 
   /** Whether peers have refused this node, so that `onVerdict` is called unless that changes. */
@@ -255,8 +255,6 @@ export class TcpTransport implements Transport {
   }
 
   private flush(): void {
-    if (this.flushing !== undefined) clearImmediate(this.flushing);
-    this.flushing = undefined;
     for (const link of this.ready) link.flush();
     this.ready = [];
   }

@@ -55,7 +55,8 @@ export function drawScript(seed: number): Script {
     swarm: cuts.length === 0 ? drawnFaults.swarm : [...drawnFaults.swarm, DATACENTER_CUT],
     faults: [...drawnFaults.faults, ...cuts],
   };
-  const operations = drawOperations(random.fork("operations"), shape, durationMs, usual.swarm.includes("overload"));
+  const single = drawOperations(random.fork("operations"), shape, durationMs, usual.swarm.includes("overload"));
+  const operations = withCrowds(random.fork("crowds"), shape, single);
   const changes = drawChanges(random.fork("changes"), shape, operations, durationMs);
   const named = withExpiry(random.fork("expiry"), withIds(random.fork("ids"), changes, usual.swarm));
   const coalesced = withCoalescing(random.fork("coalescing"), named);
@@ -170,6 +171,22 @@ function drawOperations(random: Random, shape: Shape, durationMs: number, hasBur
     }
   }
   return operations;
+}
+
+const CROWDS_CHANCE = 0.2;
+
+/** In some runs, several operations in a row come to one node at one moment, so that they share their messages. */
+function withCrowds(random: Random, { nodes }: Shape, operations: ScriptStep[]): ScriptStep[] {
+  if (!happens(random, CROWDS_CHANCE)) return operations;
+  let crowd = { left: 0, atMs: 0, node: 0 };
+  return operations.map(({ atMs, deed }) => {
+    if (crowd.left === 0) crowd = { left: pick(random, [1, 2, 4, 8]), atMs, node: below(random, nodes) };
+    crowd.left--;
+    return {
+      atMs: crowd.atMs,
+      deed: "operation" in deed ? { operation: { ...deed.operation, node: crowd.node } } : deed,
+    };
+  });
 }
 
 interface Mix {

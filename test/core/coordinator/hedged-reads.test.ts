@@ -217,6 +217,7 @@ test("hedging waits while the node's own event loop lags, because the answers ma
   cluster.member("n1").read(requestOf("ada", hedgeOf("2ms")), (result) => {
     outcome = result;
   });
+  cluster.run(0);
   cluster.network.pause("n1");
   cluster.nodeClock("n1").pause();
   cluster.run(150);
@@ -236,6 +237,7 @@ test("a node whose event loop lags all the time still hedges, after a few times 
   cluster.member("n1").read(requestOf("ada", hedgeOf("2ms")), (result) => {
     outcome = result;
   });
+  cluster.run(0);
   // Each pass of the event loop takes 10 ms, and timers run at its end.
   for (let pass = 0; pass < 5; pass++) {
     cluster.nodeClock("n1").pause();

@@ -108,7 +108,7 @@ export const DROP_MUTANTS: readonly DirectedMutant[] = [
   mutant(
     "acknowledges-old-writes",
     "a write into a dropped generation succeeds",
-    ["core/node/node.js", "topology.drops === drops ?", "true ?"],
+    ["core/node/client-requests.js", "topology.drops === drops ?", "true ?"],
     "hears of the drop late",
   ),
   mutant(

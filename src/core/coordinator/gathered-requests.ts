@@ -1,0 +1,89 @@
+/**
+ * Gathered requests: reads and writes of single keys that arrive together begin in one turn, and share their messages
+ * and timers as the items of a batch do (message-batching.ts).
+ *
+ * "Together" means before the node has read all inputs that are ready, so nothing waits for a request that has not come.
+ * The busier a node is, the more requests meet, and the less each costs it and its peers. Each still takes the ordinary
+ * path of its key (read.ts, write.ts), whichever protocol has brought it.
+ */
+
+import { withFields } from "../../util/with-fields.js";
+import type { Call } from "../rpc/rpc.js";
+import { beforeOutputs } from "../turn.js";
+import { type CoordinatorParts, isAgreed, type ReadRequest, type WriteRequest } from "./coordinator.js";
+import { GroupingClock, MessageBatcher } from "./message-batching.js";
+import { isLevelOne } from "./read.js";
+
+/** Larger values go alone, because the other requests of their message would wait for them. */
+const VALUE_BYTES_MAX = 4096;
+/** With these bounds a message and its reply mostly fit the lane for small messages (core/rpc/lanes.ts). */
+const MESSAGE_ITEMS_MAX = 32;
+const MESSAGE_BYTES_MAX = 48 * 1024;
+
+export class GatheredRequests {
+  /** The parts for a request that begins now. */
+  parts: CoordinatorParts;
+  private readonly sharing: CoordinatorParts;
+  private waiting: (() => void)[] = [];
+
+  constructor(
+    private readonly alone: CoordinatorParts,
+    private readonly isDiskSlow: () => boolean,
+  ) {
+    this.parts = alone;
+    this.sharing = sharingParts(alone);
+  }
+
+  /** Whether this is a put or delete that its coordinator stamps and sends at once. */
+  takesWrite({ bucket, op, id }: WriteRequest): boolean {
+    if (id !== undefined || (op.kind === "put" ? op.value.length > VALUE_BYTES_MAX : op.kind !== "delete"))
+      return false;
+    const lattice = this.alone.latticeOf(bucket);
+    return lattice.blind || lattice.isBlind?.(op) === true;
+  }
+
+  /**
+   * Whether a read asks peers, and is likely to be quick. A message is answered as a whole, so a large row or one that
+   * waits for the disk would delay the others.
+   */
+  takesRead({ bucket, level, allowance }: ReadRequest): boolean {
+    if (isLevelOne(level) || allowance?.expectsLargeRows === true) return false;
+    return !isAgreed(this.alone, bucket) && !this.isDiskSlow();
+  }
+
+  get isEmpty(): boolean {
+    return this.waiting.length === 0;
+  }
+
+  /** Calls `begin` in a later turn, with those of the other requests that arrive until then. */
+  add(begin: () => void): void {
+    if (this.waiting.push(begin) === 1) beforeOutputs(this.alone.clock, () => this.beginAll());
+  }
+
+  /** Begins the waiting requests in this turn. */
+  beginAll(): void {
+    const { waiting } = this;
+    this.waiting = [];
+    if (waiting.length > 1) {
+      this.parts = this.sharing;
+      this.alone.meter.count("murmur_requests_gathered_total", undefined, waiting.length);
+    }
+    for (const begin of waiting) begin();
+    this.parts = this.alone;
+  }
+}
+
+function sharingParts(alone: CoordinatorParts): CoordinatorParts {
+  const { self, ring, later } = alone;
+  const clock = new GroupingClock(alone.clock, later);
+  const gatherItemsMax = Math.min(MESSAGE_ITEMS_MAX, alone.limits.gatherItemsMax);
+  // Each read has an allowance of its own, so the replies need no common bound.
+  const limits = { gatherItemsMax, gatherBytesMax: MESSAGE_BYTES_MAX, batchAnswerBytesMax: Number.POSITIVE_INFINITY };
+  const messages = new MessageBatcher({ call: alone.call, clock, limits, later, onFull: () => {} });
+  const call: Call = (to, request, timeoutMs, onReply) => {
+    // A relay takes only what all owners in its datacenter get alike (datacenter-relay.ts).
+    const isForRelay = request.kind === "merge" && ring.datacenterOf(to) !== ring.datacenterOf(self);
+    return (isForRelay ? alone : messages).call(to, request, timeoutMs, onReply);
+  };
+  return withFields(alone, { clock, call });
+}

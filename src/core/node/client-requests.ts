@@ -1,0 +1,108 @@
+/**
+ * The way of a client's request through its node: under the stored names of its buckets, in a turn, and counted as
+ * running until it has its outcome. `done` comes after the turn that has the outcome.
+ */
+
+import { writeWithTicket } from "../agreement/tickets/write-with-ticket.js";
+import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
+import { keyNameOf } from "../coordinator/hot-keys.js";
+import { isLevelOne, readAtOnce } from "../coordinator/read.js";
+import { write } from "../coordinator/write.js";
+import type { Ring } from "../ring/ring.js";
+import type { Turn } from "../turn.js";
+import type { RunningRequests } from "./drain.js";
+import type { EarlyRequests } from "./early-requests.js";
+import { type Begin, READ, type RequestKind, WRITE } from "./request-kinds.js";
+import { withStoredName } from "./stored-names.js";
+import type { NodeParts } from "./wiring.js";
+
+export class ClientRequests {
+  constructor(
+    private readonly turn: Turn,
+    private readonly ring: Ring,
+    private readonly parts: Pick<NodeParts, "buckets" | "coordinators" | "agreement">,
+    private readonly early: EarlyRequests,
+    private readonly running: RunningRequests,
+  ) {}
+
+  read(request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
+    const outcome = this.readAtOnce(request);
+    if (outcome !== undefined) return done(outcome);
+    const { coalescedReads, gathered } = this.parts.coordinators;
+    const begin = this.prepare(READ, request, (begun, answer) => coalescedReads.read(begun, answer), done);
+    if (gathered.takesRead(withStoredName(this.ring.topology.drops, request))) gathered.add(begin);
+    else this.turn.run(begin);
+  }
+
+  /** Most reads at ONE come to an owner, which has nothing to wait for. Returns undefined for any other read. */
+  readAtOnce(request: ReadRequest): ReadOutcome | undefined {
+    const { topology, step } = this.ring;
+    const { single, ownAnswer, hotKeys } = this.parts.coordinators;
+    const { bucket, key, level, checkedAtStep = step } = request;
+    if (!isLevelOne(level) || single.limits.hotKeyCacheMs > 0) return undefined;
+    if (!this.early.isOver || topology.new !== undefined || checkedAtStep !== step) return undefined;
+    const outcome = this.turn.run(() => readAtOnce(single, withStoredName(topology.drops, request), ownAnswer));
+    if (outcome !== undefined) hotKeys.record(keyNameOf(bucket, key), "read");
+    return outcome;
+  }
+
+  write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
+    const { single, increments, hotKeys, gathered } = this.parts.coordinators;
+    hotKeys.record(keyNameOf(request.bucket, request.key), "write");
+    if (request.caller !== undefined) {
+      const { tickets } = this.parts.agreement;
+      this.serve(WRITE, request, (begun, answer) => writeWithTicket(single, tickets, begun, answer), done);
+    } else if (gathered.takesWrite(withStoredName(this.ring.topology.drops, request))) {
+      gathered.add(this.prepare(WRITE, request, (begun, answer) => write(gathered.parts, begun, answer), done));
+    } else {
+      this.serve(
+        WRITE,
+        request,
+        (begun, answer) => increments.take(begun, answer, single) || write(single, begun, answer),
+        done,
+      );
+    }
+  }
+
+  /** Begins a request now. Gathered requests begin before it, so that writes reach their owners in the order of their calls. */
+  serve<Asked, Outcome>(
+    kind: RequestKind<Asked, Outcome>,
+    asked: Asked,
+    begin: Begin<Asked, Outcome>,
+    done: (outcome: Outcome) => void,
+  ): void {
+    const beginOwn = this.prepare(kind, asked, begin, done);
+    this.beginGathered();
+    this.turn.run(beginOwn);
+  }
+
+  /** Begins the gathered requests in a turn of their own, at whose end their messages leave. */
+  beginGathered(): void {
+    const { gathered } = this.parts.coordinators;
+    if (!gathered.isEmpty) this.turn.run(() => gathered.beginAll());
+  }
+
+  /** Takes a request, and returns the step that begins it in a turn. */
+  private prepare<Asked, Outcome>(
+    kind: RequestKind<Asked, Outcome>,
+    asked: Asked,
+    begin: Begin<Asked, Outcome>,
+    done: (outcome: Outcome) => void,
+  ): () => void {
+    const { turn, ring, early, running } = this;
+    const { buckets } = this.parts;
+    const { drops } = ring.topology;
+    const request = drops === undefined ? asked : kind.withStoredNames(drops, asked);
+    const number = running.begin();
+    const answer = (result: Outcome) => {
+      const { topology } = ring;
+      const outcome = topology.drops === drops ? result : kind.unlessDropped(topology, request, result);
+      running.end(number);
+      turn.answer(() => done(outcome));
+    };
+    return () => {
+      if (early.isOver) kind.beginIfCurrent(buckets, request, begin, answer);
+      else early.add(kind, request, (begun) => kind.beginIfCurrent(buckets, begun, begin, answer));
+    };
+  }
+}

@@ -1,0 +1,33 @@
+/**
+ * The end of a pass of the event loop, when all inputs that were ready have been read.
+ *
+ * Work waits until then, so that many inputs share it. It has a fixed order, in which each stage feeds the later ones
+ * within the same pass: the writes of clients join the group of those that peers have sent, and the messages of both
+ * leave with one system call for each peer.
+ */
+
+const STAGES = ["requests", "storage", "transport"] as const;
+type Stage = (typeof STAGES)[number];
+
+/** The steps of each stage whose immediate is set. */
+const waiting: ((() => void)[] | undefined)[] = STAGES.map(() => undefined);
+
+/** Calls `step` at the end of this pass, or of the next one if its stage is over. */
+export function atEndOfPass(stage: Stage, step: () => void): void {
+  const index = STAGES.indexOf(stage);
+  // Each stage has an immediate of its own, so that the answers to clients leave in between.
+  if (waiting[index] === undefined) for (let each = 0; each < STAGES.length; each++) arm(each);
+  waiting[index]?.push(step);
+}
+
+function arm(index: number): void {
+  if (waiting[index] !== undefined) return;
+  waiting[index] = [];
+  setImmediate(run, index);
+}
+
+function run(index: number): void {
+  const steps = waiting[index] ?? [];
+  waiting[index] = undefined;
+  for (const step of steps) step();
+}
