@@ -16,6 +16,7 @@ import { badRequest, Problem } from "./problem.js";
 const PERCENT = 0x25;
 const PLUS = 0x2b;
 const ASCII_MAX = 0x7f;
+const SHORT_KEY_BYTES = 64;
 
 /**
  * The bytes of a percent-encoded text of the request line, decoded exactly once; undefined when a `%` lacks its two
@@ -166,7 +167,14 @@ function addressOf(bucket: string, key: Uint8Array, keyBytesMax: number): Addres
 export function keyMistake(key: Uint8Array, keyBytesMax: number): string | undefined {
   if (key.length === 0) return "the key is empty";
   if (key.length > keyBytesMax) return `the key has ${key.length} bytes; the limit is ${keyBytesMax}`;
-  return isUtf8(key) ? undefined : "the key is not valid UTF-8";
+  return isShortAscii(key) || isUtf8(key) ? undefined : "the key is not valid UTF-8";
+}
+
+/** For most keys this is quicker than a call of native code. */
+function isShortAscii(key: Uint8Array): boolean {
+  if (key.length > SHORT_KEY_BYTES) return false;
+  for (let index = 0; index < key.length; index++) if ((key[index] as number) > ASCII_MAX) return false;
+  return true;
 }
 
 /** The bucket of `/v1/buckets/{bucket}/keys`; undefined when the path has another form. */
@@ -199,8 +207,14 @@ export function indexAddress(path: string): IndexAddress | undefined {
   return bucket === undefined || name === undefined ? undefined : { bucket, name };
 }
 
+/** Most requests name the bucket of the one before. */
+let lastBucketName: string | undefined;
+
 export function isBucketName(name: string): boolean {
-  return name.length <= BUCKET_CHARACTERS_MAX && /^[\w.-]+$/.test(name);
+  if (name === lastBucketName) return true;
+  const isName = name.length <= BUCKET_CHARACTERS_MAX && /^[\w.-]+$/.test(name);
+  if (isName) lastBucketName = name;
+  return isName;
 }
 
 /** Whether a request is about the keys of a bucket. A path that ends with the bucket's name is one of administration. */

@@ -7,14 +7,19 @@
  *     headers   count u8, then for each: its number in HEADERS u8 | value u16 + text
  *               one that has no number: 0 u8 | name u8 + text | value u16 + text
  *
+ * `murmur/2` adds a second form of request for the direct path, and its answers (direct-answers.ts):
+ *
+ *     keyed     id u32 | 0x80 + method u8 | bucket u8 + text | key u16 + bytes | query u16 + text | headers | body
+ *
  * A request with the method 0 cancels the one with its id. An answer with the id 0 and the status 0 says that the node takes
  * no more requests on this connection. Texts have one byte a character, as in HTTP.
  */
 
-import { asBuffer, type NativeBuffer, newBytes, putLatin1, putWord, wordAt } from "./bytes.js";
+import { asBuffer, isTextAt, type NativeBuffer, newBytes, putLatin1, putWord, wordAt } from "./bytes.js";
 
 /** The protocol's name in the `Upgrade` header. A changed protocol gets another number. */
 export const REQUEST_FRAMES = "murmur/1";
+export const DIRECT_FRAMES = "murmur/2";
 export const FRAMES_PATH = "/v1/frames";
 
 /**
@@ -59,6 +64,7 @@ export const HEADERS = [
 ];
 const NUMBERS = new Map(HEADERS.map((name, number) => [name, number]));
 
+const KEYED_BIT = 0x80;
 const NO_BUFFER = newBytes(0);
 
 type HeaderValues = Record<string, string>;
@@ -70,6 +76,16 @@ export interface RequestMessage {
   readonly headers: HeaderValues;
   readonly body: Uint8Array;
 }
+
+/** What a keyed request has in place of a path. */
+export interface KeyedTarget {
+  readonly bucket: string;
+  readonly key: Uint8Array;
+  /** The query without its `?`. */
+  readonly queryText: string;
+}
+
+export type KeyedRequest = Omit<RequestMessage, "path"> & KeyedTarget;
 
 export interface AnswerMessage {
   readonly id: number;
@@ -93,6 +109,54 @@ export function encodeRequest(
   end = writeHeaders(bytes, end, headers);
   bytes.set(body, end);
   return bytes;
+}
+
+export function keyedRequestBytes(
+  { bucket, key, queryText }: KeyedTarget,
+  headers: readonly string[],
+  body: Uint8Array,
+): number {
+  return 10 + bucket.length + key.length + queryText.length + headerBytes(headers) + body.length;
+}
+
+export function encodeKeyedRequest(
+  id: number,
+  method: string,
+  target: KeyedTarget,
+  headers: readonly string[],
+  body: Uint8Array,
+): Buffer {
+  const { bucket, key, queryText } = target;
+  const bytes = newBytes(keyedRequestBytes(target, headers, body));
+  putWord(bytes, 0, id);
+  bytes[4] = KEYED_BIT + METHODS.indexOf(method);
+  bytes[5] = bucket.length;
+  putLatin1(bytes, 6, bucket);
+  const keyAt = bytes.writeUInt16BE(key.length, 6 + bucket.length);
+  bytes.set(key, keyAt);
+  const end = writeHeaders(bytes, writeText(bytes, keyAt + key.length, queryText), headers);
+  if (body.length > 0) bytes.set(body, end);
+  return bytes;
+}
+
+export function isKeyedRequest(payload: Uint8Array): boolean {
+  return (payload[4] ?? 0) > KEYED_BIT;
+}
+
+/**
+ * Decodes a keyed request, or returns undefined if the bytes are malformed. Its key and body are views of `payload`.
+ * Most requests have the bucket and the query of the one before, which are then taken from `last` without decoding.
+ */
+export function decodeKeyedRequest(payload: Uint8Array, last: Omit<KeyedTarget, "key">): KeyedRequest | undefined {
+  const bytes = asBuffer(payload);
+  const method = METHODS[(bytes[4] as number) - KEYED_BIT];
+  const reader = new TextReader(bytes, 5);
+  const bucket = reader.likelyText(reader.u8(), last.bucket);
+  const key = reader.view(reader.u16());
+  const queryText = reader.likelyText(reader.u16(), last.queryText);
+  const headers = reader.headers();
+  if (method === undefined || reader.isMalformed) return undefined;
+  return { id: wordAt(bytes, 0), method, bucket, key, queryText, headers, body: reader.rest() };
 }
 
 /** The length of an encoded request. */
@@ -207,6 +271,18 @@ class TextReader {
     this.at += length;
     if (this.at > this.bytes.length) this.isMalformed = true;
     return this.isMalformed ? "" : this.bytes.latin1Slice(start, this.at);
+  }
+
+  likelyText(length: number, likely: string): string {
+    if (!isTextAt(this.bytes, this.at, this.at + length, likely)) return this.text(length);
+    this.at += length;
+    return likely;
+  }
+
+  view(length: number): Uint8Array {
+    this.at += length;
+    if (this.at > this.bytes.length) this.isMalformed = true;
+    return this.bytes.subarray(this.at - length, this.at);
   }
 
   rest(): Uint8Array {

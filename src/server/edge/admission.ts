@@ -70,9 +70,13 @@ export class Admission {
     return Math.max(0, this.accepted - this.readBudget.pacedRequests);
   }
 
+  hasRoom(work: RequestKind): boolean {
+    return this.working < SHARE[work] * this.pendingMax;
+  }
+
   /** Whether to accept one more request. If so, `leave` must follow when it is finished. */
   enter(work: RequestKind): boolean {
-    const isAdmitted = this.working < SHARE[work] * this.pendingMax;
+    const isAdmitted = this.hasRoom(work);
     if (isAdmitted) this.accepted++;
     else this.hasRefused = true;
     return isAdmitted;
@@ -81,6 +85,11 @@ export class Admission {
   /** Accepted requests that are not finished. */
   get pending(): number {
     return this.accepted;
+  }
+
+  /** Whether so many requests are pending that the last one may have waited in its socket for long. */
+  get isCrowded(): boolean {
+    return this.accepted >= PENDING_LEAST / 2;
   }
 
   leave(): void {
@@ -221,6 +230,12 @@ export class AdmissionControl extends Admission {
   /** Lets `shed` send one more refusal in the next beat, because a request was served. */
   earnRefusal(): void {
     this.served++;
+  }
+
+  /** Ends a request that `enter` has accepted, and that has had its answer. */
+  onServed(): void {
+    this.leave();
+    this.earnRefusal();
   }
 
   close(): void {

@@ -18,12 +18,12 @@ import type { Address } from "../../api/address.js";
 import { badRequest, overloaded, Problem } from "../../api/problem.js";
 import type { ReadinessReport } from "../../api/reports/reports.js";
 import { type BucketConfig, type ClusterConfig, EXACT_BUCKET, REDIS_BUCKET } from "../../core/config/cluster.js";
-import type { Level, Limits } from "../../core/config/limits.js";
+import { LEVEL_NAMES, type Level, type Limits } from "../../core/config/limits.js";
 import type { Failed } from "../../core/coordinator/coordinator.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { hasValue } from "../../core/crdt/lattice.js";
 import type { NodeApi } from "../../core/node/node-api.js";
-import type { Log, Meter } from "../../core/ports.js";
+import type { Labels, Log, Meter } from "../../core/ports.js";
 import type { Access, Items } from "./access.js";
 import { AdmissionControl } from "./admission.js";
 import { BackPressure } from "./back-pressure.js";
@@ -187,10 +187,10 @@ export class Edge {
     return this.requestsPending;
   }
 
-  /** Records the result and the duration of a read or a write. */
-  record(operation: Counted, bucket: string, level: Level, outcome: Outcome, startedMs: number): void {
+  /** Records the result and the duration of a read or a write, and returns that duration. */
+  record(operation: Counted, bucket: string, level: Level, outcome: Outcome, startedMs: number): number {
     this.count(operation, bucket, level, outcome);
-    this.time(operation, bucket, startedMs);
+    return this.time(operation, bucket, startedMs);
   }
 
   /** Records a transaction, or a read of several keys at one moment. Each key counts with the outcome of all. */
@@ -210,7 +210,8 @@ export class Edge {
   /** Counts the result of a read or a write, alone or in a batch. `times` is the number of keys with this outcome. */
   count(operation: Counted, bucket: string, level: Level, outcome: Outcome, times = 1): void {
     const result = resultOf(operation, outcome);
-    this.meter.count(COUNTER[operation], { level: String(level), result }, times);
+    const labels = (result === "ok" && OK_LABELS.get(level)) || { level: String(level), result };
+    this.meter.count(COUNTER[operation], labels, times);
     this.bucketMetrics.count(bucket, operation, result, times);
     this.failures.add(result, times);
   }
@@ -221,9 +222,11 @@ export class Edge {
     this.failures.add(code);
   }
 
-  /** Records the duration of a request for one bucket. */
-  time(operation: Timed, bucket: string, startedMs: number): void {
-    this.bucketMetrics.time(bucket, operation, this.timeAll(operation, startedMs));
+  /** Records the duration of a request for one bucket, and returns it. */
+  time(operation: Timed, bucket: string, startedMs: number): number {
+    const durationMs = this.timeAll(operation, startedMs);
+    this.bucketMetrics.time(bucket, operation, durationMs);
+    return durationMs;
   }
 
   /** Records the duration of a batch, which counts for the bucket of each of its items. */
@@ -276,6 +279,7 @@ function resultOf(operation: Counted, outcome: Outcome): string {
 const NO_MERGERS: Mergers = { merge: (_bucket, _key, _contents, onMerged) => onMerged() };
 
 const COUNTER = { read: "murmur_reads_total", write: "murmur_writes_total" } as const;
+const OK_LABELS: ReadonlyMap<Level, Labels> = new Map(LEVEL_NAMES.map((level) => [level, { level, result: "ok" }]));
 const OPERATION = {
   read: { operation: "read" },
   write: { operation: "write" },

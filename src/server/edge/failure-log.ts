@@ -12,6 +12,7 @@ const INTERVAL_MS = 60_000;
 
 /** Whether a request failed because of the nodes. A 501 is not such a failure: no node has that function yet. */
 export function isFaultOfNodes(result: string): boolean {
+  if (result === "ok") return false;
   const status = PROBLEMS[result as ProblemCode]?.status ?? 0;
   return status >= 500 && status !== 501;
 }

@@ -1,17 +1,21 @@
 /** Sends requests to one node, over HTTP or in frames, and says with which status each was answered. */
+
 import { once } from "node:events";
 import { Agent, request as httpRequest } from "node:http";
 import type { Socket } from "node:net";
+import { DirectAnswerDecoder, isDirectAnswer } from "../../../src/util/direct-answers.js";
 import { FrameParser, packFrames } from "../../../src/util/frames.js";
 import {
   type AnswerMessage,
+  DIRECT_FRAMES,
   decodeAnswer,
+  encodeKeyedRequest,
   encodeRequest,
   FRAMES_PATH,
   REQUEST_BYTES_MAX,
-  REQUEST_FRAMES,
   requestBytes,
 } from "../../../src/util/request-frames.js";
+import { keyedTargetOf } from "../../server/http/framed.js";
 import type { Request } from "./requests.js";
 
 /** The status of a request whose connection has ended without an answer. */
@@ -33,13 +37,16 @@ export class Sender {
   }
 
   async openFrames(): Promise<void> {
-    const headers = { Connection: "Upgrade", Upgrade: REQUEST_FRAMES };
+    const headers = { Connection: "Upgrade", Upgrade: DIRECT_FRAMES };
     const asked = httpRequest({ host: "127.0.0.1", port: this.port, path: FRAMES_PATH, headers }).end();
     const [, socket] = (await once(asked, "upgrade")) as [unknown, Socket];
+    const direct = new DirectAnswerDecoder();
     const parser = new FrameParser(2 ** 28);
     socket.on("data", (chunk: Buffer) => {
       for (const payload of parser.push(chunk).payloads) {
-        const { id, status } = decodeAnswer(payload) as AnswerMessage;
+        const { id, status } = (
+          isDirectAnswer(payload) ? direct.decode(payload) : decodeAnswer(payload)
+        ) as AnswerMessage;
         this.waiting.get(id)?.(status);
         this.waiting.delete(id);
       }
@@ -62,7 +69,12 @@ export class Sender {
 
   inFrame({ method, target, headers, body }: Request): Promise<number> {
     const id = --this.lastId;
-    const payload = encodeRequest(id, method, target, Object.entries(headers).flat(), body);
+    const named = Object.entries(headers).flat();
+    const keyed = id % 2 === 0 ? keyedTargetOf(target) : undefined;
+    const isKeyed = keyed !== undefined && keyed.bucket.length < 256 && ["GET", "PUT", "DELETE"].includes(method);
+    const payload = isKeyed
+      ? encodeKeyedRequest(id, method, keyed, named, body)
+      : encodeRequest(id, method, target, named, body);
     for (const frame of packFrames([payload])) this.socket?.write(frame);
     return new Promise((resolve) => this.waiting.set(id, resolve));
   }

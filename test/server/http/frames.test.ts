@@ -1,53 +1,24 @@
 /** Requests in frames: they get the answers of HTTP. */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Agent, request } from "node:http";
-import { connect as dial, type Socket } from "node:net";
+import { connect as dial } from "node:net";
 import { after, before, test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
-import { FrameParser, packFrames } from "../../../src/util/frames.js";
-import { type AnswerMessage, CANCEL, decodeAnswer, encodeRequest } from "../../../src/util/request-frames.js";
-import { Deadline, eventually } from "../../eventually.js";
+import { packFrames } from "../../../src/util/frames.js";
+import { CANCEL, DIRECT_FRAMES, encodeRequest, REQUEST_FRAMES } from "../../../src/util/request-frames.js";
+import { eventually } from "../../eventually.js";
+import { connectWith, type Framed, NO_BODY } from "./framed.js";
 import { NOW_MS, startEdge, type TestEdge } from "./harness.js";
 
 const ADA = "/v1/buckets/users/keys/ada";
-const NO_BODY = new Uint8Array(0);
 
 let edge: TestEdge;
 before(async () => {
   edge = await startEdge();
 });
 after(() => edge.stop());
-
-/** A connection with frames. */
-class Framed {
-  readonly answers: AnswerMessage[] = [];
-  private readonly parser = new FrameParser(1e6);
-  private lastId = 0;
-  private onAnswer = () => {};
-
-  constructor(readonly socket: Socket) {
-    socket.on("data", (chunk) => {
-      for (const payload of this.parser.push(chunk).payloads) this.answers.push(decodeAnswer(payload) as AnswerMessage);
-      this.onAnswer();
-    });
-  }
-
-  send(method: string, path: string, headers: readonly string[] = [], body: Uint8Array = NO_BODY, id = ++this.lastId) {
-    for (const frame of packFrames([encodeRequest(id, method, path, headers, body)])) this.socket.write(frame);
-    return id;
-  }
-
-  async answerTo(id: number): Promise<AnswerMessage> {
-    for (const deadline = new Deadline(); ; deadline.check()) {
-      const answer = this.answers.find((each) => each.id === id);
-      if (answer !== undefined) return answer;
-      await new Promise<void>((resolve) => {
-        this.onAnswer = resolve;
-      });
-    }
-  }
-}
 
 /** Lets the store answer what it holds back. */
 function release({ store }: TestEdge): void {
@@ -56,12 +27,8 @@ function release({ store }: TestEdge): void {
   for (const step of held) step();
 }
 
-async function connect(port: number, headers: Record<string, string> = {}): Promise<Framed> {
-  const upgrade = { Connection: "Upgrade", Upgrade: "murmur/2, murmur/1" };
-  const asked = request({ host: "127.0.0.1", port, path: "/v1/frames", headers: { ...upgrade, ...headers } }).end();
-  const [response, socket] = await once(asked, "upgrade");
-  assert.equal(response.statusCode, 101);
-  return new Framed(socket);
+function connect(port: number, headers: Record<string, string> = {}): Promise<Framed> {
+  return connectWith(DIRECT_FRAMES, port, headers);
 }
 
 const OMITTED =
@@ -72,7 +39,7 @@ function meaning(headers: Record<string, unknown>): object {
 }
 
 test("each request about data has the answer of HTTP, errors included", async () => {
-  const framed = await connect(edge.server.port);
+  const framed = await connectWith(REQUEST_FRAMES, edge.server.port);
   const json = ["Content-Type", "application/json"];
   const batch = Buffer.from('{"reads":[{"bucket":"users","key":"ada"}]}');
   const requests: readonly (readonly [string, string, (readonly string[])?, Uint8Array?])[] = [
@@ -118,20 +85,22 @@ test("what is not about data is for HTTP, and an id in use or bytes that are no 
   await once(framed.socket, "close");
 });
 
-test("a cancelled request gets no answer, and the others do", async () => {
-  const framed = await connect(edge.server.port);
-  edge.store.held = [];
-  const first = framed.send("GET", ADA);
-  const second = framed.send("GET", ADA);
-  await eventually(() => edge.store.held?.length === 2);
-  framed.send(CANCEL, "", [], NO_BODY, first);
-  const third = framed.send("GET", "/v1/nothing");
-  await framed.answerTo(third);
-  release(edge);
-  await framed.answerTo(second);
-  assert.ok(!framed.answers.some(({ id }) => id === first));
-  framed.socket.destroy();
-});
+for (const protocol of [REQUEST_FRAMES, DIRECT_FRAMES]) {
+  test(`${protocol}: a cancelled request gets no answer, and the others do`, async () => {
+    const framed = await connectWith(protocol, edge.server.port);
+    edge.store.held = [];
+    const first = framed.send("GET", ADA);
+    const second = framed.send("GET", ADA);
+    await eventually(() => edge.store.held?.length === 2);
+    framed.send(CANCEL, "", [], NO_BODY, first);
+    const third = framed.send("GET", "/v1/nothing");
+    await framed.answerTo(third);
+    release(edge);
+    await framed.answerTo(second);
+    assert.ok(!framed.answers.some(({ id }) => id === first));
+    framed.socket.destroy();
+  });
+}
 
 test("a read that arrives together with its cancellation is not done, and its id can be used again", async () => {
   const framed = await connect(edge.server.port);
@@ -146,20 +115,22 @@ test("a read that arrives together with its cancellation is not done, and its id
   framed.socket.destroy();
 });
 
-test("a request that was cancelled before its turn is not served", async () => {
-  const framed = await connect(edge.server.port);
-  edge.store.held = [];
-  const { length } = edge.store.writes;
-  for (let others = 0; others < 40; others++) framed.send("GET", ADA);
-  const cancelled = framed.send("PUT", ADA, [], Buffer.from("late"));
-  framed.send(CANCEL, "", [], NO_BODY, cancelled);
-  const last = framed.send("GET", ADA);
-  await eventually(() => edge.store.held?.length === 41);
-  release(edge);
-  await framed.answerTo(last);
-  assert.equal(edge.store.writes.length, length);
-  framed.socket.destroy();
-});
+for (const protocol of [REQUEST_FRAMES, DIRECT_FRAMES]) {
+  test(`${protocol}: a request that was cancelled before its turn is not served`, async () => {
+    const framed = await connectWith(protocol, edge.server.port);
+    edge.store.held = [];
+    const { length } = edge.store.writes;
+    for (let others = 0; others < 40; others++) framed.send("GET", ADA);
+    const cancelled = framed.send("PUT", ADA, [], Buffer.from("late"));
+    framed.send(CANCEL, "", [], NO_BODY, cancelled);
+    const last = framed.send("GET", ADA);
+    await eventually(() => edge.store.held?.length === 41);
+    release(edge);
+    await framed.answerTo(last);
+    assert.equal(edge.store.writes.length, length);
+    framed.socket.destroy();
+  });
+}
 
 test("while a client does not read its answers, no more of its requests begin", async () => {
   const large = await startEdge();

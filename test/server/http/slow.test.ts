@@ -39,7 +39,8 @@ test("each kind of request is kept without its values, but no long poll; Redis' 
   const slow = async () => (JSON.parse(await ask(PATH)) as SlowReport).requests;
   const takes = context.mock.method(SlowLog.prototype, "takes", () => true);
   await eventually(async () => {
-    await node.db.bucket("users").put("ada", "secret");
+    // On the direct path only a request that is slow indeed comes to the log.
+    await node.db.bucket("a").put("ada", "secret");
     return (await slow())[0]?.protocol === "frames";
   });
   const before = (await slow()).length;

@@ -5,6 +5,7 @@
  */
 
 import { hash } from "node:crypto";
+import type { IncomingHttpHeaders } from "node:http";
 import { performance } from "node:perf_hooks";
 import type { Address } from "../../../api/address.js";
 import { addressJson } from "../../../api/address.js";
@@ -15,7 +16,7 @@ import { ENVELOPE_TYPE, headerParameter } from "../../../api/headers.js";
 import type { KeyQuery } from "../../../api/parameters.js";
 import { PROBLEM_TYPE, Problem } from "../../../api/problem.js";
 import { contentTypeToSend, expiryText, valueJson } from "../../../api/value-json.js";
-import type { Failure } from "../../../core/coordinator/coordinator.js";
+import type { Failure, ReadRequest } from "../../../core/coordinator/coordinator.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
 import { asBuffer } from "../../../util/bytes.js";
@@ -108,7 +109,7 @@ function envelope(address: Address, query: KeyQuery, outcome: Found, context: st
   } satisfies EnvelopeAnswer);
 }
 
-const parseReadQuery = rememberingParser("read");
+export const parseReadQuery = rememberingParser("read");
 
 function read(call: HttpCall): Problem | undefined {
   const { edge, response, address, queryText } = call;
@@ -116,18 +117,14 @@ function read(call: HttpCall): Problem | undefined {
   if (query instanceof Problem) return query;
   const refusal = edge.enter(0);
   if (refusal !== undefined) return refusal;
-  const { level, deadlineMs, hedge, readRepair, sort, part } = query;
-  const isInParts = part === undefined ? undefined : true;
-  const lateNode = call.request.headers["murmur-late"] as string | undefined;
   const startedMs = performance.now();
   const finish = guarded(edge, response, (outcome: MergedOutcome) => {
     edge.leave(0);
-    edge.record("read", address.bucket, level, outcome, startedMs);
-    if (!outcome.ok) sendFailure(edge, response, outcome.failure);
-    else answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) });
+    edge.record("read", address.bucket, query.level, outcome, startedMs);
+    answerRead(call, query, outcome);
   });
   edge.reads.read(
-    { bucket: address.bucket, key: address.key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode },
+    readRequestOf(address, query, call.request.headers, call.checkedAtStep),
     guarded(edge, response, (outcome) => {
       if (outcome.ok) edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
       if (query.merge) mergeSiblings(edge.mergers, address, outcome, finish);
@@ -135,6 +132,23 @@ function read(call: HttpCall): Problem | undefined {
     }),
   );
   return undefined;
+}
+
+export function readRequestOf(
+  { bucket, key }: Address,
+  { level, deadlineMs, hedge, readRepair, sort, part }: KeyQuery,
+  headers: IncomingHttpHeaders,
+  checkedAtStep: number,
+): ReadRequest {
+  const isInParts = part === undefined ? undefined : true;
+  const lateNode = headers["murmur-late"] as string | undefined;
+  return { bucket, key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode, checkedAtStep };
+}
+
+export function answerRead(call: HttpCall, query: KeyQuery, outcome: MergedOutcome): void {
+  const { part } = query;
+  if (!outcome.ok) sendFailure(call.edge, call.response, outcome.failure);
+  else answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) });
 }
 
 /**

@@ -75,7 +75,7 @@ const OMITTED: ReadonlySet<string> = new Set([
 ]);
 
 /** What an answer needs of its connection. */
-interface AnswerConnection {
+export interface AnswerConnection {
   readonly req: { readonly socket: Socket };
   /** Bytes of all its answers that the client has not read yet. */
   readonly writableLength: number;

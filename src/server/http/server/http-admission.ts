@@ -2,6 +2,7 @@
  * Connects admission control (edge/admission.ts) to requests over HTTP and in frames.
  */
 
+import type { Socket } from "node:net";
 import { performance } from "node:perf_hooks";
 import { changesBucket, hasKeysInBody, isInsideBucket } from "../../../api/address.js";
 import type { Problem } from "../../../api/problem.js";
@@ -9,7 +10,7 @@ import type { Limits } from "../../../core/config/limits.js";
 import { parseDurationMs } from "../../../util/text.js";
 import { isDynamoRequest, targetOf } from "../../dynamodb/wire.js";
 import type { RequestKind } from "../../edge/admission.js";
-import { afterNextPoll, PENDING_LEAST, REFUSALS } from "../../edge/admission.js";
+import { afterNextPoll, REFUSALS } from "../../edge/admission.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { HttpEdge } from "./http-edge.js";
 import { PUBLISH_PATH } from "./slow-http.js";
@@ -40,9 +41,6 @@ export function holdMsOf(
   return Math.min(limits.refusalHoldMsMax, timeoutMs / 2);
 }
 
-/** With so many pending requests, the next one may have waited in its socket for long. */
-const PENDING_MANY = PENDING_LEAST / 2;
-
 /** Calls `serve` or `refuse`, now or a little later. It calls neither if the client has left by then. */
 export function admit(
   { admission, slowHttp, limits }: HttpEdge,
@@ -69,16 +67,28 @@ export function admit(
   // This does what `slowHttp.watch` does, without a second listener on the hot path.
   const startedMs = performance.now();
   response.once("close", () => {
-    admission.leave();
-    admission.earnRefusal();
+    admission.onServed();
     slowHttp.onEnded(request, response, startedMs);
   });
-  if (admission.pending < PENDING_MANY) return serve();
-  const { socket } = request;
+  if (!admission.isCrowded) return serve();
+  const dismiss = (problem: Problem | undefined) => problem && refuse(problem);
+  serveIfAwaited(request.socket, () => response.destroyed, serve, dismiss);
+}
+
+/**
+ * Serves a request that may have waited in its socket for long, unless the next poll shows that its client has given up.
+ * Otherwise `dismiss` is called, with the refusal if the client can still read one.
+ */
+export function serveIfAwaited(
+  socket: Socket,
+  isCancelled: () => boolean,
+  serve: () => void,
+  dismiss: (problem: Problem | undefined) => void,
+): void {
   afterNextPoll(() => {
-    if (socket.destroyed || socket.writableEnded || response.destroyed) return;
+    if (socket.destroyed || socket.writableEnded || isCancelled()) dismiss(undefined);
     // The client has given up, or has only ended its side and still reads: the refusal is right for both.
-    if (socket.readableEnded) refuse(REFUSALS[0] as Problem);
+    else if (socket.readableEnded) dismiss(REFUSALS[0]);
     else serve();
   });
 }

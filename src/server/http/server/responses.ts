@@ -16,7 +16,7 @@ import { FramedAnswer, FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { HttpEdge } from "./http-edge.js";
 
-const FIRST_STEP = 1;
+export const FIRST_STEP = 1;
 
 /** Sends an answer. `headers` are names and values in turn, with Content-Length if there is a body. */
 export function send(

@@ -1,0 +1,140 @@
+/**
+ * The direct answers of `murmur/2`, which a node may give to a keyed request (request-frames.ts) that has succeeded.
+ * They have fields in place of headers, and only those that a client needs.
+ *
+ *     answer    id u32 | 0x8000 + status u16 | step u32 | context token u8 + bytes | replicas | value
+ *     replicas  count u16, then for each: node u8 + text | role u8 | state u8 | asked at u32 | answered after u32
+ *     value     only with status 200: expiry u8 + text | content type u8 + text | bytes
+ *
+ * Times are in hundredths of a millisecond. The texts are those of the headers, and an empty one stands for none.
+ */
+
+import { asBuffer, MalformedBytes, NO_BYTES, Reader, Writer } from "./bytes.js";
+
+const DIRECT_BIT = 0x8000;
+/** A role or a state is sent as its index, so their order is part of the protocol. */
+const ROLES: readonly string[] = ["self", "first", "hedge", "late", "hint"];
+const STATES: readonly string[] = ["same", "behind", "failed", "pending"];
+const UNANSWERED = 0xffff_ffff;
+
+/** A call to a replica, as `Server-Timing` has it. */
+export interface ReplicaTiming {
+  readonly node: string;
+  readonly askedMs: number;
+  /** How long the replica took; undefined if it has not answered. */
+  readonly ms: number | undefined;
+  readonly role: string;
+  readonly state: string;
+}
+
+export interface DirectValue {
+  readonly expiresAt: string | undefined;
+  readonly contentType: string;
+  readonly bytes: Uint8Array;
+}
+
+export interface DirectAnswer {
+  readonly id: number;
+  /** 200 with a value, 404 for a key that has none, and 204 for a write. */
+  readonly status: number;
+  readonly step: number;
+  readonly contextToken: Uint8Array;
+  readonly replicas: readonly ReplicaTiming[];
+  readonly value: DirectValue | undefined;
+}
+
+const writer = new Writer();
+
+export function encodeDirectAnswer({ id, status, step, contextToken, replicas, value }: DirectAnswer): Uint8Array {
+  writer.clear();
+  writer
+    .u32(id)
+    .u16(DIRECT_BIT + status)
+    .u32(step)
+    .short(contextToken)
+    .u16(replicas.length);
+  for (const { node, role, state, askedMs, ms } of replicas) {
+    writer.shortText(node).u8(ROLES.indexOf(role)).u8(STATES.indexOf(state));
+    writer.u32(Math.round(100 * askedMs)).u32(ms === undefined ? UNANSWERED : Math.round(100 * ms));
+  }
+  if (value !== undefined)
+    writer
+      .shortText(value.expiresAt ?? "")
+      .shortText(value.contentType)
+      .raw(value.bytes);
+  return writer.take();
+}
+
+export function isDirectAnswer(payload: Uint8Array): boolean {
+  return (payload[4] ?? 0) >= DIRECT_BIT >> 8;
+}
+
+/** A direct answer in the form of an ordinary one, but for its replicas. */
+export interface DecodedDirectAnswer {
+  readonly id: number;
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string | undefined>>;
+  readonly body: Uint8Array;
+  readonly replicas: ReplicaTiming[];
+}
+
+/** Decodes the direct answers of one connection. Most have the texts of the one before, which are then not decoded again. */
+export class DirectAnswerDecoder {
+  private step = 1;
+  private stepText: string | undefined;
+  private readonly nodes: string[] = [];
+  private contentType = "";
+
+  /** Returns undefined if the bytes are malformed. The body is a view of `payload`. */
+  decode(payload: Uint8Array): DecodedDirectAnswer | undefined {
+    try {
+      return this.read(payload);
+    } catch (error) {
+      if (error instanceof MalformedBytes) return undefined;
+      throw error;
+    }
+  }
+
+  private read(payload: Uint8Array): DecodedDirectAnswer {
+    const reader = new Reader(payload);
+    const id = reader.u32();
+    const status = reader.u16() - DIRECT_BIT;
+    const step = reader.u32();
+    // A cluster that has never changed names no step.
+    if (step !== this.step) this.stepText = step === 1 ? undefined : String(step);
+    this.step = step;
+    const tokenBytes = reader.u8();
+    const tokenAt = payload.length - reader.remaining;
+    reader.skip(tokenBytes);
+    const context = asBuffer(payload).toString("base64url", tokenAt, tokenAt + tokenBytes);
+    const replicas: ReplicaTiming[] = [];
+    for (let index = 0, count = reader.u16(); index < count; index++) replicas.push(this.readReplica(reader, index));
+    const hasValue = status === 200;
+    const expiresAt = (hasValue && reader.shortText()) || undefined;
+    if (hasValue) this.contentType = asciiText(reader, this.contentType);
+    const headers = {
+      "murmur-step": this.stepText,
+      "murmur-context": context,
+      "murmur-expires": expiresAt,
+      "content-type": hasValue ? this.contentType : undefined,
+    };
+    return { id, status, headers, body: hasValue ? reader.rest() : NO_BYTES, replicas };
+  }
+
+  private readReplica(reader: Reader, index: number): ReplicaTiming {
+    const node = asciiText(reader, this.nodes[index]);
+    this.nodes[index] = node;
+    // A later release may know further words.
+    const role = ROLES[reader.u8()] ?? "";
+    const state = STATES[reader.u8()] ?? "";
+    const askedMs = reader.u32() / 100;
+    const took = reader.u32();
+    return { node, askedMs, ms: took === UNANSWERED ? undefined : took / 100, role, state };
+  }
+}
+
+function asciiText(reader: Reader, likely: string | undefined): string {
+  const text = reader.shortText(likely);
+  if (text === undefined) throw new MalformedBytes("a text that is not UTF-8");
+  return text;
+}
