@@ -68,6 +68,7 @@ import type {
   SchemaOptions,
   Single,
 } from "./options.js";
+import { PlainGets } from "./plain-gets.js";
 import { RingLearner } from "./ring-learner.js";
 import type { BucketDescription } from "./ring-view.js";
 import { SchemaBucket } from "./schema.js";
@@ -260,6 +261,7 @@ export class MurmurClient {
       retries: new TokenBucket(limits.retryTokensMax),
       hedges: new TokenBucket(limits.hedgeTokensMax),
       stats: { hedgesSent: 0, hedgesWon: 0, hedgesWithoutBudget: 0, hedgesWithoutSpare: 0, retries: 0 },
+      plainGets: new PlainGets(world),
       contexts: new Contexts(limits.contextsMax, (bucket) => knownNodes.typeOf(bucket)),
       timeoutMs: checkedTimeout(options.timeoutMs ?? limits.timeoutMs),
       levels: levelsOf(options, NO_LEVELS),

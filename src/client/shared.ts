@@ -14,6 +14,7 @@ import type { Locks } from "./locks.js";
 import type { NodeLimits } from "./node-limits.js";
 import type { KnownNodes } from "./nodes.js";
 import type { ClientStats } from "./options.js";
+import type { PlainGets } from "./plain-gets.js";
 import type { RingLearner } from "./ring-learner.js";
 import type { ClientWorld } from "./world.js";
 
@@ -39,6 +40,7 @@ export interface ClientParts extends Admission {
   readonly hedges: TokenBucket;
   readonly stats: Record<keyof ClientStats, number>;
   readonly contexts: Contexts;
+  readonly plainGets: PlainGets;
   readonly clock: ClusterClock;
   /** The timeout of calls that have none. */
   readonly timeoutMs: number;

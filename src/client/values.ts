@@ -11,7 +11,15 @@ import { BYTES_TYPE, essenceOf, JSON_TYPE, TEXT_TYPE } from "../util/json-value.
 import type { HttpAnswer } from "./connection/messages.js";
 import { badRequest, MurmurError, type Sibling } from "./errors.js";
 import { jsonOf, kindOf, shown } from "./json.js";
-import type { ChangeResult, GetResult, MapEdit, Plain, ReadResult, Replica, SetEdit } from "./options.js";
+import type { ChangeResult, Consistency, GetResult, MapEdit, Plain, ReadResult, Replica, SetEdit } from "./options.js";
+
+/** With this header, siblings come as JSON. A single value comes as it is stored. */
+export const GET_HEADERS: readonly string[] = ["Accept", "application/json"];
+
+/** The first parameter of a query, ready for more. It is empty if the level is that of the bucket. */
+export function levelParameter(name: "r" | "w", level: Consistency | undefined): string {
+  return level === undefined ? "" : `${name}=${encodeURIComponent(String(level))}&`;
+}
 
 interface Encoded {
   readonly bytes: Uint8Array;
@@ -67,6 +75,7 @@ function isBytes(value: unknown): value is Uint8Array {
  */
 export function decodeValue(bytes: Uint8Array, contentType: string): unknown {
   if (contentType === BYTES_TYPE) return ownBytes(bytes);
+  if (contentType === TEXT_TYPE) return textOf(bytes, contentType) ?? ownBytes(bytes);
   const essence = essenceOf(contentType);
   const isJson = essence === JSON_TYPE;
   const text = isJson || essence.startsWith("text/") ? textOf(bytes, contentType) : undefined;
@@ -189,9 +198,10 @@ function parameterOf(entry: string, name: string): string | undefined {
 }
 
 /** The result of a `get`: one value, several siblings, or none. */
-export function resultOf<Value>({ status, headers, body }: HttpAnswer, node: string): GetResult<Value> {
+export function resultOf<Value>(answer: HttpAnswer, node: string): GetResult<Value> {
+  const { status, headers, body } = answer;
   const context = headers["murmur-context"] as string;
-  const replicas = parseServerTiming(headers["server-timing"] as string | undefined);
+  const replicas = answer.replicas ?? parseServerTiming(headers["server-timing"] as string | undefined);
   const expiresAt = headers["murmur-expires"] as string | undefined;
   if (status !== 200 && status !== 204) {
     const several = status === 404 ? [] : siblingsIn<Value>(body, node);
@@ -275,6 +285,7 @@ const UTF_8 = "utf-8";
 const CHARSET = /;\s*charset\s*=\s*"?([^\s;"]+)"?/i;
 
 function charsetOf(contentType: string): string {
+  if (contentType === TEXT_TYPE || contentType === JSON_TYPE) return UTF_8;
   const charset = CHARSET.exec(contentType)?.[1]?.toLowerCase() ?? UTF_8;
   return charset === "utf8" ? UTF_8 : charset;
 }

@@ -1,4 +1,5 @@
 /** When the client hedges the read of a silent node, after a slow start has raised its high percentiles. No real time passes. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
@@ -8,6 +9,7 @@ import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { NodeLimits } from "../../src/client/node-limits.js";
 import { KnownNodes } from "../../src/client/nodes.js";
 import { begin } from "../../src/client/operation.js";
+import { type PlainBucket, PlainGets } from "../../src/client/plain-gets.js";
 import { REAL_WORLD } from "../../src/client/world.js";
 import { SimClock } from "../../src/sim/clock.js";
 import { TokenBucket } from "../../src/util/token-bucket.js";
@@ -17,7 +19,15 @@ const NODES = ["n1", "n2", "n3"];
 const USUAL_MS = 2;
 const SLOW_START_MS = 80;
 const STALL_MS = 150;
-const ANSWER: HttpOutcome = { kind: "answer", status: 200, headers: {}, body: Buffer.alloc(0) };
+const ANSWER: HttpOutcome = { kind: "answer", status: 200, headers: { "murmur-context": "AQ" }, body: Buffer.alloc(0) };
+
+/** A plain get becomes an operation only when it is late, and must be hedged as if it had always been one. */
+const WAYS = ["operation", "plain get"] as const;
+type Way = (typeof WAYS)[number];
+
+function testEachWay(name: string, check: (scene: Scene) => void): void {
+  for (const way of WAYS) test(`${way}: ${name}`, (context) => check(new Scene(context, way)));
+}
 
 /** The calls of a client, over connections that answer after `latencyOf` on a simulated clock. */
 class Scene {
@@ -26,10 +36,14 @@ class Scene {
   latencyOf: (node: string) => number = () => USUAL_MS;
   /** The node of each read that was cancelled. */
   readonly cancelled: string[] = [];
+  private plainGets = 0;
   private readonly nodes: KnownNodes;
   private readonly parts: Parameters<typeof begin>[0];
 
-  constructor(context: TestContext) {
+  constructor(
+    context: TestContext,
+    private readonly way: Way = "operation",
+  ) {
     const { clock, stats } = this;
     const after = (delayMs: number, fn: () => void) => clock.after(delayMs, fn);
     const world = {
@@ -45,20 +59,18 @@ class Scene {
       CLIENT_LIMITS,
     );
     for (const [index, endpoint] of this.nodes.nodes.entries()) {
-      context.mock.method(
-        (endpoint as unknown as { pool: Pool }).pool,
-        "send",
-        (_: unknown, done: (outcome: HttpOutcome) => void) => {
-          const node = NODES[index] as string;
-          const cancel = after(this.latencyOf(node), () => done(ANSWER));
-          const destroy = () => {
-            cancel();
-            return this.cancelled.push(node) > 0;
-          };
-          return { wasSent: true, isFramed: true, destroy, unref() {} };
-        },
-      );
+      const send: Pool["send"] = (_, done) => {
+        const node = NODES[index] as string;
+        const cancel = after(this.latencyOf(node), () => done(ANSWER));
+        const destroy = () => {
+          cancel();
+          return this.cancelled.push(node) > 0;
+        };
+        return { wasSent: true, isFramed: true, destroy, unref() {} };
+      };
+      Object.assign((endpoint as unknown as { pool: Pool }).pool, { send, sendInFrame: send });
     }
+    context.mock.method(this.nodes, "typeOf", () => "register");
     this.parts = {
       knownNodes: this.nodes,
       limits: CLIENT_LIMITS,
@@ -68,6 +80,9 @@ class Scene {
       clock: { onRead: () => true },
       underWay: new TransientSet(),
       admit() {},
+      plainGets: new PlainGets(world),
+      mayHedge: true,
+      levels: {},
       timeoutMs: CLIENT_LIMITS.timeoutMs,
       world,
       stats,
@@ -79,6 +94,7 @@ class Scene {
     this.read(1600);
     Object.assign(stats, { hedgesSent: 0, hedgesWithoutSpare: 0 });
     this.cancelled.length = 0;
+    assert.equal(this.plainGets > 1000, way === "plain get");
   }
 
   get firstNode(): Endpoint {
@@ -100,7 +116,15 @@ class Scene {
       const request = () => ({ method: "GET", path: "/", headers: [], body: undefined }) as const;
       const take = () => latenciesMs.push(clock.nowMs() - askedMs) > 0;
       const what = { kind: "key", isWrite: false, mayHedge: true, isIdempotent: true, clock: undefined } as const;
-      begin(this.parts, { ...what, owners, request, take, onFailed: assert.ifError }, {});
+      const call = { ...what, owners, request, take, onFailed: assert.ifError };
+      nodes.ownersOf = () => owners;
+      const shared = { ...this.parts, contexts: { onSeen: take } as never };
+      const resume: PlainBucket["resume"] = (_key, _options, first) =>
+        new Promise(() => begin(this.parts, call, { first }));
+      const plain =
+        this.way === "plain get" ? shared.plainGets.begin({ name: "b", shared, resume }, "k", {}) : undefined;
+      if (plain === undefined) begin(this.parts, call, {});
+      else this.plainGets++;
       clock.runUntil(askedMs + 1);
     }
     clock.runUntil(clock.nowMs() + 2 * STALL_MS);
@@ -114,54 +138,50 @@ class Scene {
   }
 }
 
-test("no read waits out the stall of one node, and only the few that it had got are hedged", (context) => {
-  const scene = new Scene(context);
+testEachWay("no read waits out the stall of one node, and only the few that it had got are hedged", (scene) => {
   scene.stall(["n2"]);
   assert.ok(scene.read(300) < 6 * USUAL_MS);
   assert.ok(scene.stats.hedgesSent <= 4);
 });
 
-test("while all nodes stand still, none counts as stalled", (context) => {
-  const scene = new Scene(context);
+testEachWay("while all nodes stand still, none counts as stalled", (scene) => {
   // A read that takes longer than those of the slow start is hedged by the high percentile, stall or not.
   scene.stall(NODES, SLOW_START_MS - 20);
   scene.read(300);
   assert.equal(scene.stats.hedgesSent, 0);
 });
 
-test("a node that answers other reads has not stalled, even if one of them takes long", (context) => {
-  const scene = new Scene(context);
+testEachWay("a node that answers other reads has not stalled, even if one of them takes long", (scene) => {
   let reads = 0;
   scene.latencyOf = () => (++reads % 10 === 0 ? 40 : USUAL_MS);
   scene.read(300);
   assert.equal(scene.stats.hedgesSent, 0);
 });
 
-test("a stall is noticed while the machine is so busy that no answer is as quick as usual", (context) => {
-  const scene = new Scene(context);
+testEachWay("a stall is noticed while the machine is so busy that no answer is as quick as usual", (scene) => {
   const busyMs = 4 * USUAL_MS;
   scene.stall(["n2"], STALL_MS, busyMs);
   assert.ok(scene.read(300) < 5 * busyMs);
 });
 
-test("no read waits out a stall that follows when other hedges have used up the budget", (context) => {
-  const scene = new Scene(context);
+testEachWay("no read waits out a stall that follows when other hedges have used up the budget", (scene) => {
   scene.useUpBudget();
   scene.stall(["n2"]);
   assert.ok(scene.read(300) < 6 * USUAL_MS);
   assert.equal(scene.stats.hedgesWithoutBudget, 0);
 });
 
-test("the reads that a stalled node has lost are cancelled, but for the one whose answer tells that it is back", (context) => {
-  const scene = new Scene(context);
-  scene.stall(["n2"]);
-  scene.read(300);
-  assert.ok(scene.stats.hedgesSent > 1);
-  assert.deepEqual(scene.cancelled, new Array(scene.stats.hedgesSent - 1).fill("n2"));
-});
+testEachWay(
+  "the reads that a stalled node has lost are cancelled, but for the one whose answer tells that it is back",
+  (scene) => {
+    scene.stall(["n2"]);
+    scene.read(300);
+    assert.ok(scene.stats.hedgesSent > 1);
+    assert.deepEqual(scene.cancelled, new Array(scene.stats.hedgesSent - 1).fill("n2"));
+  },
+);
 
-test("a stall is noticed as quickly as ever soon after a long busy spell", (context) => {
-  const scene = new Scene(context);
+testEachWay("a stall is noticed as quickly as ever soon after a long busy spell", (scene) => {
   scene.latencyOf = () => SLOW_START_MS;
   scene.read(3000);
   scene.latencyOf = () => USUAL_MS;

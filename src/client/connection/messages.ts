@@ -1,7 +1,10 @@
 /**
  * Requests and their outcomes, the same over HTTP and in frames.
  */
+
 import type { IncomingHttpHeaders } from "node:http";
+import type { ReplicaTiming } from "../../util/direct-answers.js";
+import type { KeyedTarget } from "../../util/request-frames.js";
 
 export interface HttpRequest {
   readonly method: "GET" | "PUT" | "DELETE" | "POST";
@@ -10,6 +13,8 @@ export interface HttpRequest {
   /** The headers, as names and values in turn. `Host` is added. */
   readonly headers: readonly string[];
   readonly body: Uint8Array | undefined;
+  /** What its path says, if it is a get, put or delete of a register, which a node may serve on its direct path. */
+  readonly keyed?: KeyedTarget | undefined;
   /** Whether it asks for a page of so few items that it may share the connection of the requests for single keys. */
   readonly isSmallPage?: boolean | undefined;
   /** Whether a reader of a feed or a watch sends it. These have connections of their own. */
@@ -21,6 +26,8 @@ export interface HttpAnswer {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Uint8Array;
+  /** A direct answer has these in place of the header `Server-Timing`. */
+  readonly replicas?: ReplicaTiming[] | undefined;
 }
 
 /** No answer came. `wasSent` is false if no byte of the request can have reached the node. */

@@ -1,0 +1,76 @@
+/** The ordinary calls of the client take the direct path of a real node. */
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { ClosedError, MurmurClient } from "../../src/client/client.js";
+import { CALL_END } from "../../src/client/tracing/channels.js";
+import { eventually } from "../eventually.js";
+import { type OneNode, startOneNode } from "../one-node.js";
+
+let node: OneNode;
+before(async () => {
+  node = await startOneNode("buckets: { short: { ttl: 1h } }");
+});
+after(() => node.stop());
+
+async function directAnswers(): Promise<number> {
+  const metrics = await (await fetch(`${node.url}/metrics`)).text();
+  return Number(/^murmur_requests_direct_total (\d+)/m.exec(metrics)?.[1]);
+}
+
+/** Repeats the calls until all are answered directly. The first ones go over HTTP, and a busy machine may make one slow. */
+function becomeDirect(count: number, calls: () => Promise<void>): Promise<unknown> {
+  return eventually(async () => {
+    const before = await directAnswers();
+    await calls();
+    return (await directAnswers()) - before === count;
+  });
+}
+
+test("puts, gets and deletes are direct at any level, with a ttl, for a missing key, and when they are traced", async () => {
+  const bucket = node.db.bucket("short");
+  const calls = async () => {
+    const { context } = await bucket.put("ä/b", { n: 1 }, { consistency: "ALL" });
+    const found = await bucket.get("ä/b", { consistency: "ONE" });
+    assert.deepEqual([found.value, found.context, found.replicas[0]?.role], [{ n: 1 }, context, "self"]);
+    assert.ok(Number(found.expiresAt) > Date.now());
+    await bucket.put("ä/b", "text", { ttl: "none", consistency: 1 });
+    const { value, expiresAt } = await bucket.get("ä/b", { hedge: "never" });
+    assert.deepEqual([value, expiresAt], ["text", undefined]);
+    await bucket.delete("ä/b");
+    assert.equal((await bucket.get("ä/b")).found, false);
+  };
+  await becomeDirect(6, calls);
+  let traced = 0;
+  const onEnd = () => traced++;
+  CALL_END.subscribe(onEnd);
+  await becomeDirect(6, calls).finally(() => CALL_END.unsubscribe(onEnd));
+  assert.ok(traced >= 6);
+});
+
+test("a plain get is refused like any other, and the bucket that follows a drop is direct again", async () => {
+  const { db } = node;
+  const bucket = db.bucket("again");
+  await db.createBucket("again");
+  await becomeDirect(1, async () => void (await bucket.put("k", "old")));
+  await assert.rejects(bucket.get("k", { consistency: "THREE" }), { code: "bad-request", message: /has only 1/ });
+  await assert.rejects(bucket.get(""), { code: "bad-request" });
+  await db.dropBucket("again");
+  await assert.rejects(bucket.get("k"), { code: "bucket-dropped" });
+  await db.createBucket("again");
+  await becomeDirect(3, async () => {
+    assert.equal((await bucket.get("k", { consistency: "ONE" })).found, false);
+    await bucket.put("l", "new");
+    assert.equal((await bucket.get("l")).value, "new");
+  });
+});
+
+test("plain gets count toward the client's limit, and end when it is closed", async () => {
+  const db = new MurmurClient({ nodes: [node.url], timeoutMs: 30_000, limits: { requestsPendingMax: 2 } });
+  const get = () => db.bucket("short").get("none");
+  await becomeDirect(1, async () => void (await get()));
+  const gets = Promise.allSettled([get(), get(), get()]);
+  await db.close();
+  const [first, , third] = (await gets).map((each) => (each.status === "rejected" ? each.reason : undefined));
+  assert.ok(first instanceof ClosedError && !first.mayHaveApplied);
+  assert.equal(third?.code, "overloaded");
+});
