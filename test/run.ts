@@ -62,8 +62,12 @@ const DETERMINISTIC = [
 const DETERMINISTIC_PRIORITY = 5;
 /** This one takes minutes, and no real time matters to it. So it runs beside all others, while they leave a core idle. */
 const IN_IDLE_TIME = "sim/simulation.long.ts";
-/** The binary of another Node.js for that test, if one is named. Node.js 24 needs two thirds of the time of 20 for it. */
+/**
+ * The binary of another Node.js, if one is named, for that test and for the short tests whose names begin so. They only
+ * compute, and Node.js 24 needs two thirds of the time of 20 for that. For tests with real nodes it needs more.
+ */
 const SIMULATION_NODE = process.env.MURMUR_SIMULATION_NODE;
+const COMPUTING = ["core/", "sim/"];
 /** These take longest among the tests with real processes. They start first, so that no core is idle at the end. */
 const LONGEST = ["bench/", "web/"];
 /** So many of the other long tests run at a time. */
@@ -147,13 +151,26 @@ async function runShort(): Promise<number> {
     return entry;
   });
   const notes = () => entries.map((entry) => `${entry}.note`).filter((note) => existsSync(note));
-  const code = await run(entries, SHORT_MINUTES_MAX, () => notes().map((note) => readFileSync(note, "utf8")));
+  const running = () => notes().map((note) => readFileSync(note, "utf8"));
+  const elsewhere = entries.filter((_, index) => SIMULATION_NODE !== undefined && groups[index]?.every(onlyComputes));
+  const here = entries.filter((entry) => !elsewhere.includes(entry));
+  const [code, other] = await Promise.all([
+    here.length === 0 ? 0 : run(here, SHORT_MINUTES_MAX, running),
+    elsewhere.length === 0
+      ? undefined
+      : withOutput((output) => run(elsewhere, SHORT_MINUTES_MAX, running, output, SIMULATION_NODE)),
+  ]);
+  process.stdout.write(other?.output ?? "");
   const lines = readFileSync(timesFile, "utf8").split("\n").slice(0, -1);
   showSlowest(
     "slowest, by CPU time",
     lines.map((line) => JSON.parse(line) as FileTime),
   );
-  return code;
+  return code || (other?.code ?? 0);
+}
+
+function onlyComputes(name: string): boolean {
+  return COMPUTING.some((start) => name.startsWith(start));
 }
 
 function showSlowest(title: string, times: readonly FileTime[]): void {
@@ -216,13 +233,18 @@ function stagesOf(names: readonly string[]): { title: string; names: string[]; a
 
 /** Shows the output only at the end, so that it is not mixed with that of another run. */
 async function runAndShow(name: string, minutesMax: number): Promise<{ code: number; output: string }> {
+  const otherNode = name === IN_IDLE_TIME ? SIMULATION_NODE : undefined;
+  const ran = await withOutput((output) => run([compiled(name)], minutesMax, () => [name], output, otherNode));
+  process.stdout.write(ran.output);
+  return ran;
+}
+
+async function withOutput(runInto: (descriptor: number) => Promise<number>): Promise<{ code: number; output: string }> {
   const file = join(mkdtempSync(join(scratch, "run-")), "output");
   const descriptor = openSync(file, "w");
-  const code = await run([compiled(name)], minutesMax, () => [name], descriptor);
+  const code = await runInto(descriptor);
   closeSync(descriptor);
-  const output = readFileSync(file, "utf8");
-  process.stdout.write(output);
-  return { code, output };
+  return { code, output: readFileSync(file, "utf8") };
 }
 
 /** `running` names the tests that are not over. */
@@ -231,10 +253,10 @@ async function run(
   minutesMax: number,
   running: () => string[],
   output: number | "inherit" = "inherit",
+  otherNode?: string,
 ): Promise<number> {
   const concurrency = `--test-concurrency=${files.length}`;
   const isSimulation = files.includes(compiled(IN_IDLE_TIME));
-  const otherNode = isSimulation ? SIMULATION_NODE : undefined;
   const flags = otherNode === undefined ? V8_FLAGS : [...GC_FLAGS, "--test-reporter=tap"];
   const runner = spawn(otherNode ?? process.execPath, [...flags, "--test", concurrency, ...files], {
     cwd: root,
