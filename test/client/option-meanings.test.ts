@@ -208,7 +208,7 @@ async function outcomeOf(run: () => Promise<unknown>): Promise<string | BadReque
   const sent = asked.map(({ method, path, query, headers, body }) => {
     return `${method} ${path}?${query} ${JSON.stringify({ ...headers, "content-length": 0 })} ${body}`;
   });
-  return sent.join("\n").replace(/timeout(=|Ms":)\d+|[0-9a-f]{32}|"(holder|murmur-call)":"[^"]*"/g, "");
+  return sent.join("\n").replace(/timeout(=|Ms":)\d+|[0-9a-f]{32}|"(holder|murmur-call|murmur-sent)":"[^"]*"/g, "");
 }
 
 function eachOption(): { wish: Wish; name: string; value: unknown }[] {
