@@ -9,6 +9,7 @@ const EAGER_MS = 20;
 /** After that a pause is this share of the time waited so far, which leaves the processor to those who do the work. */
 const PAUSE_SHARE = 0.1;
 const PAUSE_MS_MAX = 20;
+const THINK_MS = 100;
 
 /** Waits until a condition is true. At the deadline it throws, and names the condition. */
 export function eventually(condition: () => boolean | Promise<boolean>, deadlineMs?: number): Promise<void>;
@@ -36,6 +37,14 @@ export async function eventually(
     }
     await (waitedMs < EAGER_MS ? setImmediate() : setTimeout(Math.min(PAUSE_MS_MAX, waitedMs * PAUSE_SHARE)));
   }
+}
+
+/**
+ * The pause between two rounds of a load that runs in the background. Without it the load takes all CPU time, also that
+ * of the nodes whose start or whose transfers its test is waiting for.
+ */
+export function thinkTime(): Promise<void> {
+  return setTimeout(THINK_MS);
 }
 
 /**

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { type Bucket, MurmurClient } from "../../src/client/client.js";
 import { murmur, type Running, start, temporaryFolder } from "../cli/harness.js";
-import { eventually } from "../eventually.js";
+import { eventually, thinkTime } from "../eventually.js";
 import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
 
@@ -34,6 +34,7 @@ class Mirror {
 /** Writers that each put and delete keys of their own, at QUORUM and at ONE. */
 class Load {
   acknowledged = 0;
+  private wanted = 0;
   private isStopped = false;
   private readonly writers: Promise<void>[];
 
@@ -43,8 +44,8 @@ class Load {
 
   /** Resolves when so many further writes are acknowledged. */
   async goOn(writes = 400): Promise<void> {
-    const wanted = this.acknowledged + writes;
-    await eventually(() => this.acknowledged >= wanted);
+    this.wanted = this.acknowledged + writes;
+    await eventually(() => this.acknowledged >= this.wanted);
   }
 
   async stop(): Promise<void> {
@@ -60,6 +61,7 @@ class Load {
       const options = { consistency: key.startsWith("once") && number % 8 === 0 ? "ONE" : "QUORUM" };
       const written = number % 7 === 0 ? this.bucket.delete(key, options) : this.bucket.put(key, number, options);
       if (await written.then(Boolean, () => false)) this.acknowledged++;
+      if (this.acknowledged >= this.wanted) await thinkTime();
     }
   }
 }

@@ -14,7 +14,7 @@ import { MurmurClient } from "../../src/client/client.js";
 import { backupsIn } from "../../src/server/storage/backup-folder.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { murmur } from "../cli/harness.js";
-import { eventually } from "../eventually.js";
+import { eventually, thinkTime } from "../eventually.js";
 import { DETECTS_FAILURES_SLOWLY, PATIENCE_MS } from "../patience.js";
 import { paced, startCluster } from "../patient-cluster.js";
 import { eachOf } from "../process-cluster.js";
@@ -96,6 +96,7 @@ function load(db: MurmurClient, timesMs: number[]): () => Promise<number> {
       } catch (error) {
         failures.push(`${new Date().toISOString()} round ${round}: ${error}`);
       }
+      if (!IS_DRILL) await thinkTime();
     }
   };
   const workers = Promise.all([work(), work()]);
