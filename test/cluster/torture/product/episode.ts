@@ -45,6 +45,8 @@ interface ActionRule {
   readonly locks?: readonly Lock[];
   /** Whether it drops or creates a bucket. */
   readonly drops?: true;
+  /** Whether a step does it several times. It is quick, and few episodes would otherwise come to switch off what is on. */
+  readonly repeats?: true;
 }
 
 /** `nodes` is for steps that stop or cut off nodes, and `disks` for those that read or replace their folders. */
@@ -54,9 +56,9 @@ const RULES: Readonly<Record<Action, ActionRule>> = {
   create: { perform: buckets.create, onTable: table.create, drops: true },
   drop: { perform: buckets.drop, onTable: table.drop, drops: true },
   recreate: { perform: buckets.recreate, onTable: table.recreate, drops: true },
-  set: { perform: buckets.set, onTable: table.set },
-  feed: { perform: buckets.feed, onTable: "skipped" },
-  index: { perform: buckets.index, onTable: table.index },
+  set: { perform: buckets.set, onTable: table.set, repeats: true },
+  feed: { perform: buckets.feed, onTable: "skipped", repeats: true },
+  index: { perform: buckets.index, onTable: table.index, repeats: true },
   clear: { perform: buckets.clear, onTable: "skipped" },
   edit: { perform: nodes.edit, locks: ["all buckets", "nodes"] },
   retype: { perform: nodes.retype, onTable: "skipped", locks: ["nodes"], drops: true },
@@ -68,7 +70,7 @@ const RULES: Readonly<Record<Action, ActionRule>> = {
     locks: ["all buckets", "disks", "tokens"],
     drops: true,
   },
-  token: { perform: nodes.token, locks: ["tokens"] },
+  token: { perform: nodes.token, locks: ["tokens"], repeats: true },
   repair: { perform: nodes.repair },
   "add node": { perform: nodes.addNode, locks: ["nodes", "disks"] },
   "remove node": { perform: nodes.removeNode, locks: ["nodes", "disks"] },
@@ -81,6 +83,7 @@ const DAMAGING: readonly Fault[] = ["wipe", "old copy", "bit rot"];
 const FAULT_MS = { least: 1000, most: 3000 };
 /** After a step the workloads get this long to fill what it has emptied. */
 const BREATH_MS = 300;
+const TIMES_MAX = 4;
 
 export async function runEpisode(script: Script): Promise<Outcome> {
   const cluster = await TorturedCluster.create({
@@ -206,7 +209,7 @@ class Episode {
       const forMs = between(random, FAULT_MS.least, FAULT_MS.most);
       return this.torturer.live({ kind, ids: shuffled(random, site.cluster.ids), forMs, seed });
     }
-    const { perform, onTable, drops } = RULES[kind];
+    const { perform, onTable, drops, repeats } = RULES[kind];
     const operator = new Operator(site, workloads, step, released);
     const action = bucket === TABLE ? (onTable ?? perform) : perform;
     if (action === "skipped" || (drops && site.excuses("drops"))) return undefined;
@@ -214,6 +217,8 @@ class Episode {
       await (bucket === TABLE ? table : buckets).create(this.operatorOf("create", bucket));
     }
     if (step.holdsWrites) await workloads.hold(operator.bucket, random.fork("writes"), released);
+    const times = repeats ? between(random.fork("times"), 1, TIMES_MAX) : 1;
+    for (let time = 1; time < times; time++) await action(operator);
     return action(operator);
   }
 
