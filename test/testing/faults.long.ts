@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { below, SeededRandom, shuffled } from "../../src/util/seeded-random.js";
-import { eventually } from "../eventually.js";
+import { eventually, thinkTime } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
 import { eachOf } from "../process-cluster.js";
@@ -36,6 +36,7 @@ async function write(cluster: TestCluster, name: string, kept: Set<string>, isOv
       () => 0,
     );
     if (status === 204) kept.add(key);
+    await thinkTime();
   }
 }
 
