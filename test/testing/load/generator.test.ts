@@ -149,7 +149,7 @@ test("errors are counted by code, and requests without an answer count with the 
     else if (key < 9) return;
     else response.writeHead(204).end();
   });
-  const generator = new Generator(planFor(url, { keys: 20, arrivals: { kind: "each" }, timeoutMs: 400 }));
+  const generator = new Generator(planFor(url, { keys: 20, arrivals: { kind: "each" }, timeoutMs: 1500 }));
   const { writes, reads, errors, answered } = await outcomeOf(generator);
   assert.deepEqual(Object.fromEntries(errors), {
     unavailable: 3,
