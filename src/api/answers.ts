@@ -123,6 +123,7 @@ export const ENVELOPE = z.object({
   siblings: SIBLING_LIST.describe("All values if there are several; else empty."),
   merged: flag("The bucket's merge function made this value from siblings. The context covers all of them.").optional(),
   context: z.string(),
+  reset: flag("No replica has what the session had seen of the key any more.").optional(),
   level: LEVEL,
   // Each field is always there, but generated clients have known them as optional.
   replicas: z.array(ASKED_REPLICA.partial() as z.ZodType<TypeOf<typeof ASKED_REPLICA>>),

@@ -75,6 +75,15 @@ export const ANSWER_HEADERS = {
       "The fencing token of this version, which rises with each change. Only in buckets with writes: agreed.",
     schema: { type: "integer" },
   },
+  "Murmur-Seen": {
+    description:
+      "With the parameter `seen`: what the session has now seen of the key. It is the `seen` of its next request.",
+    schema: { type: "string" },
+  },
+  "Murmur-Reset": {
+    description: "With the parameter `seen`: true, if no replica has what the session had seen of the key any more.",
+    schema: { type: "boolean" },
+  },
   "Murmur-Clock": {
     description: "The node's time in milliseconds since 1970, if the `Murmur-Began` of a write does not fit it.",
     schema: { type: "integer" },

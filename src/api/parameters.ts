@@ -9,6 +9,7 @@ import { ownersCount } from "../core/config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../core/config/hedge-policy.js";
 import type { Level, Limits } from "../core/config/limits.js";
 import { LEVEL_NAMES, READ_LEVEL_NAMES } from "../core/config/limits.js";
+import { parseSeen, type Seen } from "../core/crdt/seen.js";
 import type { IndexQuery } from "../core/indexes/terms.js";
 import { isFieldValue } from "../core/indexes/terms.js";
 import { utf8 } from "../util/bytes.js";
@@ -37,6 +38,8 @@ export interface KeyQuery {
   stampUs: number | undefined;
   /** How long after its first attempt a repeated write was sent. */
   repeatedMs: number | undefined;
+  /** What the session of this request has seen of the key; undefined outside of a session. */
+  seen: Seen | undefined;
   /** A fencing token. */
   fence: number | undefined;
   /** The most keys or cells on a page. */
@@ -281,6 +284,21 @@ export const REPEATED: QueryParameter = {
     }
     query.repeatedMs = repeatedMs;
     return undefined;
+  },
+};
+
+/** `seen` is a parameter and not a header, because an older node would ignore a header, and answer stale. */
+export const SEEN: QueryParameter = {
+  name: "seen",
+  description:
+    "Makes the request a part of a session, at ONE unless it names a level: the last `Murmur-Seen` of this key, or empty at first.",
+  schema: { type: "string" },
+  take(query, value, { isAgreed, type }) {
+    if (isAgreed) return badRequest("seen: a bucket with `writes: agreed` needs no session; read it at QUORUM");
+    if (type === "redis") return badRequest("seen: sessions do not cover buckets of the type redis; use QUORUM");
+    query.seen = parseSeen(value);
+    if (query.seen !== undefined) return undefined;
+    return badRequest(`seen takes the Murmur-Seen of an earlier answer, or an empty text, not ${quoted(value)}`);
   },
 };
 

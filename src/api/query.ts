@@ -34,6 +34,7 @@ import {
   REPEATED,
   RETURN,
   REVERSE,
+  SEEN,
   SIZE,
   SORT,
   STAMP,
@@ -79,10 +80,10 @@ export type Operation = "read" | "put" | "post" | "delete" | "list" | "find" | "
 
 /** The parameters of each operation, by name. */
 export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, QueryParameter>>> = {
-  read: byName(READ_LEVEL, TIMEOUT, READ_REPAIR, MERGE, HEDGE, SORT, HAS, SIZE, FIELD),
-  put: byName(WRITE_LEVEL, TIMEOUT, TTL, STAMP, REPEATED, FENCE, SORT),
-  post: byName(WRITE_LEVEL, TIMEOUT, SORT, RETURN),
-  delete: byName(WRITE_LEVEL, TIMEOUT, STAMP, REPEATED, FENCE, SORT),
+  read: byName(READ_LEVEL, TIMEOUT, READ_REPAIR, MERGE, HEDGE, SORT, HAS, SIZE, FIELD, SEEN),
+  put: byName(WRITE_LEVEL, TIMEOUT, TTL, STAMP, REPEATED, FENCE, SORT, SEEN),
+  post: byName(WRITE_LEVEL, TIMEOUT, SORT, RETURN, SEEN),
+  delete: byName(WRITE_LEVEL, TIMEOUT, STAMP, REPEATED, FENCE, SORT, SEEN),
   list: byName(KEYS_LIMIT, AFTER, PREFIX, READ_LEVEL, TIMEOUT, HEDGE),
   find: byName(...INDEX_BOUNDS, KEYS_LIMIT, AFTER, READ_LEVEL, TIMEOUT, HEDGE, VALUES),
   range: byName(FROM, TO, PREFIX, REVERSE, COUNT, CELLS_LIMIT, READ_LEVEL, TIMEOUT, READ_REPAIR, HEDGE, VALUES),
@@ -127,6 +128,7 @@ export function defaultQuery(operation: Operation, bucket: BucketConfig, limits:
     keepsExpiry: false,
     stampUs: undefined,
     repeatedMs: undefined,
+    seen: undefined,
     fence: undefined,
     keysMax: Math.min(PAGE_ITEMS_DEFAULT, isOfRange(operation) ? limits.rangeItemsMax : limits.listKeysMax),
     after: undefined,
@@ -154,7 +156,7 @@ export function parseQuery(
   limits: Limits,
 ): KeyQuery | Problem {
   const query = defaultQuery(operation, bucket, limits);
-  const seen: string[] = [];
+  const names: string[] = [];
   // Not by `split`, which is a call into V8's runtime.
   for (let start = 0, end = 0; start < text.length; start = end + 1) {
     end = text.indexOf("&", start);
@@ -168,16 +170,24 @@ export function parseQuery(
     const name = presentName(operation, given);
     const parameter = PARAMETERS[operation].get(name);
     if (parameter === undefined) return unknownParameter(operation, given);
-    if (seen.includes(name) && parameter.schema.type !== "array") return badParameter(name, ` is given twice`);
-    seen.push(name);
+    if (names.includes(name) && parameter.schema.type !== "array") return badParameter(name, ` is given twice`);
+    names.push(name);
     const problem = parameter.take(query, value, bucket, limits);
     if (problem !== undefined) return inWordsOf(given, name, problem);
   }
-  if (query.isCount && seen.includes("limit"))
+  if (query.isCount && names.includes("limit"))
     return badParameter("limit", ": a count has none; leave one of them out");
-  if (seen.includes("clear") && seen.includes("limit"))
+  if (names.includes("clear") && names.includes("limit"))
     return badParameter("limit", ": a clear has none; leave one of them out");
-  return cellRefusal(operation, query.sort, bucket) ?? query;
+  if (query.seen !== undefined && !names.includes("r") && !names.includes("w")) query.level = "ONE";
+  return sessionRefusal(query) ?? cellRefusal(operation, query.sort, bucket) ?? query;
+}
+
+function sessionRefusal({ seen, level, readRepair }: KeyQuery): Problem | undefined {
+  if (seen === undefined) return undefined;
+  if (level === "ANY")
+    return badParameter("seen", ": a session cannot write at ANY, since no read sees a hint; use ONE");
+  return readRepair ? undefined : badParameter("seen", ": a session needs read repair; leave readRepair out");
 }
 
 function unknownParameter(operation: Operation, name: string): Problem {

@@ -58,7 +58,7 @@ import type {
 } from "./messaging/types.js";
 import { NodeLimits } from "./node-limits.js";
 import { KnownNodes } from "./nodes.js";
-import { checkOptions } from "./option-checks.js";
+import { checkBucketOptions, checkOptions } from "./option-checks.js";
 import type {
   Bucket,
   BucketOptions,
@@ -72,6 +72,8 @@ import { PlainGets } from "./plain-gets.js";
 import { RingLearner } from "./ring-learner.js";
 import type { BucketDescription } from "./ring-view.js";
 import { SchemaBucket } from "./schema.js";
+import { ClientSession } from "./sessions/session.js";
+import type { Session, SessionOptions } from "./sessions/types.js";
 import type { Admission, ClientParts, Closable } from "./shared.js";
 import { transact } from "./transactions/requests.js";
 import { runTransaction } from "./transactions/transaction.js";
@@ -197,6 +199,7 @@ export type {
   WriteResult,
 } from "./options.js";
 export type { BucketDescription } from "./ring-view.js";
+export type { Session, SessionBucket, SessionOptions } from "./sessions/types.js";
 export type {
   NarrowedRead,
   TransactItems,
@@ -286,9 +289,7 @@ export class MurmurClient {
   bucket<Value, Input = Value>(name: string, options: SchemaOptions<Value, Input>): Bucket<Value, Input>;
   bucket<Value = unknown, Input = Value>(name: string, options?: BucketOptions): Bucket<Value, Input>;
   bucket(name: string, options: Partial<SchemaOptions> = {}): Bucket {
-    if ("~standard" in Object(options))
-      throw badRequest("bucket takes a schema as an option: db.bucket(name, { schema })");
-    checkOptions("bucket", options);
+    checkBucketOptions(options);
     const coalesceMs = checkedWindow(options.coalesceMs ?? this.coalesceMs);
     const levels = levelsOf(options, this.shared.levels);
     if (options.schema !== undefined) return new SchemaBucket({ ...this.shared, levels }, name, options.schema);
@@ -298,6 +299,18 @@ export class MurmurClient {
     const bucket = new ClientBucket({ ...this.shared, levels }, name, coalesceMs);
     if (this.buckets.size < BUCKETS_CACHED_MAX) this.buckets.set(id, bucket);
     return bucket;
+  }
+
+  /**
+   * Begins a session, or goes on with the one whose `token()` this is. Its calls read their own writes, and never see a key
+   * go back in time, mostly at the price of `ONE`. Throws a BadRequestError for a damaged token.
+   *
+   *     const session = db.session(cookie)
+   *     await session.bucket('users').put('ada', { name: 'Ada' })
+   *     cookie = session.token()
+   */
+  session(token?: string | null, options: SessionOptions = {}): Session {
+    return new ClientSession(this.shared, token, options);
   }
 
   /** Asks the cluster what a bucket stores. A bucket that is not declared has the default settings. */

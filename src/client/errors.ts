@@ -121,6 +121,7 @@ export class SiblingsError extends MurmurError {
 const CLASS_OF: Readonly<Record<string, new (facts: ErrorFacts) => MurmurError>> = {
   unavailable: UnavailableError,
   "clock-skew": UnavailableError,
+  behind: UnavailableError,
   draining: UnavailableError,
   "index-building": UnavailableError,
   timeout: TimeoutError,

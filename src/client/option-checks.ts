@@ -36,6 +36,7 @@ import type {
   SchemaOptions,
   UpdateOptions,
 } from "./options.js";
+import type { SessionOptions } from "./sessions/types.js";
 
 /** The names of all options of a type. The compiler reports a missing or an unknown name. */
 type Names<Options> = Readonly<Record<keyof Options, true>>;
@@ -76,6 +77,7 @@ const PUBLISH: Names<PublishOptions> = { timeoutMs: true, signal: true };
 const SUBSCRIBE: Names<SubscribeOptions> = { pattern: true, onGap: true, onError: true, timeoutMs: true };
 const BUCKET: Names<BucketOptions> = { ...LEVELS, coalesceMs: true };
 const BUCKET_WITH_SCHEMA: Names<SchemaOptions> = { ...BUCKET, schema: true };
+const SESSION: Names<SessionOptions> = { ...LEVELS, ttl: true, onReset: true };
 const CLIENT: Names<MurmurClientOptions> = {
   ...BUCKET,
   nodes: true,
@@ -137,6 +139,7 @@ const TAKEN = {
   publish: PUBLISH,
   subscribe: SUBSCRIBE,
   bucket: BUCKET_WITH_SCHEMA,
+  session: SESSION,
   MurmurClient: CLIENT,
 };
 
@@ -207,6 +210,7 @@ export const CONCERNS = {
   publish: ["condition", "absence", "fence", "idempotency"],
   subscribe: ["prefix", "filter", "start"],
   bucket: [...OF_DEFAULTS, "setting"],
+  session: OF_DEFAULTS,
   MurmurClient: [...OF_DEFAULTS, "datacenter"],
 } as const satisfies Record<Call, Concerns>;
 
@@ -242,6 +246,12 @@ export function checkOptions(call: Call, options: object, circumstances: Circums
       throw badRequest(`${place}: ${name} takes true or false, not ${JSON.stringify(String(value))}`);
     }
   }
+}
+
+export function checkBucketOptions(options: object): void {
+  if ("~standard" in Object(options))
+    throw badRequest("bucket takes a schema as an option: db.bucket(name, { schema })");
+  checkOptions("bucket", options);
 }
 
 function checkOther(call: Call, name: string, value: unknown, circumstances: Circumstances): void {

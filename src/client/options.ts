@@ -277,8 +277,14 @@ export interface PutOptions extends DeleteOptions {
   readonly ifAbsent?: boolean | undefined;
 }
 
+/** What a result has only within a session. */
+interface InSessionResult {
+  /** True if no replica has what the session had seen of the key any more, as after a restore. The session goes on. */
+  readonly reset?: true;
+}
+
 /** The result of a write that has succeeded. */
-export interface WriteResult {
+export interface WriteResult extends InSessionResult {
   /** Opaque text. Give it to a later write that should replace this one. */
   readonly context: string;
 }
@@ -322,7 +328,7 @@ export type { Bucket } from "./bucket-types.js";
 export type { MapEdit, MapFields, SetEdit } from "./collection-types.js";
 
 /** The result of `count`, `elements` and `fields`. */
-export interface ReadResult<Value> {
+export interface ReadResult<Value> extends InSessionResult {
   /** False when the key does not exist. */
   readonly found: boolean;
   /** The counter, set or map; 0, [] or {} when the key does not exist. */
@@ -385,7 +391,7 @@ export interface Replica {
 }
 
 /** The result of `get`. */
-export interface GetResult<Value = unknown> {
+export interface GetResult<Value = unknown> extends InSessionResult {
   /** False when the key does not exist. */
   readonly found: boolean;
   /** Parsed JSON, a string for `text/*`, else a Uint8Array. Undefined when the key does not exist or has siblings. */
@@ -420,7 +426,7 @@ export type Narrowed<Result, Value> = Result &
 export type SingleResult<Value = unknown> = Narrowed<GetResult<Value>, Value>;
 
 /** What `getMany` has read of one key. */
-export interface GetManyResult<Value = unknown> extends Omit<GetResult<Value>, "replicas">, Plain {}
+export interface GetManyResult<Value = unknown> extends Omit<GetResult<Value>, "replicas" | "reset">, Plain {}
 
 /** A key with its value, as `entries` yields it. */
 export interface Entry<Value = unknown> extends Omit<GetManyResult<Value>, "found"> {
@@ -450,7 +456,7 @@ export interface Plain {
 }
 
 /** One cell of a key in a bucket of type `row`. */
-export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | "replicas">, Plain {
+export interface Cell<Value = unknown> extends Omit<GetResult<Value>, "found" | "replicas" | "reset">, Plain {
   /** The sort key of the cell. */
   readonly sort: string;
 }

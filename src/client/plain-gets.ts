@@ -12,6 +12,7 @@ import type { KeyedTarget } from "../util/request-frames.js";
 import { checkedTimeout, checkKey, levelOf } from "./arguments.js";
 import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpOutcome, HttpRequest, Sent } from "./connection/messages.js";
+import { MurmurError } from "./errors.js";
 import { closedDuringCall, type FirstAttempt } from "./operation.js";
 import type { Consistency, GetOptions, GetResult } from "./options.js";
 import type { ClientParts } from "./shared.js";
@@ -45,7 +46,8 @@ export class PlainGets {
       return undefined;
     try {
       return this.send(bucket, key, options);
-    } catch {
+    } catch (error) {
+      if (!(error instanceof MurmurError)) return Promise.reject(error);
       return undefined;
     }
   }
@@ -66,8 +68,10 @@ export class PlainGets {
     const waitMs = Math.max(1, Math.min(knownNodes.hedgeDelayMs(endpoint, nowMs), knownNodes.stallDelayMs(nowMs)));
     if (waitMs >= timeoutMs) return undefined;
     const sentTimeoutMs = shared.nodeLimits.timeoutMs(timeoutMs);
-    const keyed = { bucket: name, key: keyBytes, queryText: this.queryOf(level, sentTimeoutMs) };
-    const get = new PlainGet(this, bucket, key, keyed, { level, timeoutMs, sentTimeoutMs, endpoint, startedMs: nowMs });
+    const inSession = shared.session?.({ bucket: name, key });
+    const queryText = (inSession?.parameter ?? "") + this.queryOf(level, sentTimeoutMs);
+    const plan = { level, timeoutMs, sentTimeoutMs, endpoint, startedMs: nowMs, inSession };
+    const get = new PlainGet(this, bucket, key, { bucket: name, key: keyBytes, queryText }, plan);
     const result = get.send();
     if (result === undefined) return undefined;
     shared.retries.earn(limits.retryPercent);
@@ -126,7 +130,7 @@ function isLate(owner: Endpoint): boolean {
   return owner.isLate;
 }
 
-interface Plan extends Pick<FirstAttempt, "endpoint" | "startedMs" | "sentTimeoutMs"> {
+interface Plan extends Pick<FirstAttempt, "endpoint" | "startedMs" | "sentTimeoutMs" | "inSession"> {
   readonly level: Consistency | undefined;
   readonly timeoutMs: number;
 }
@@ -187,10 +191,13 @@ class PlainGet implements HttpRequest {
     if (!this.isOpen) return this.passOn?.(outcome);
     const isOneOrNone = outcome.kind === "answer" && (outcome.status === 200 || outcome.status === 404);
     if (!isOneOrNone || outcome.headers["murmur-context"] === undefined) return this.handOver(outcome);
-    const { endpoint, startedMs } = this.plan;
+    // A reset calls a function of the user, which may throw.
+    if (outcome.headers["murmur-reset"] !== undefined) return this.handOver(outcome);
+    const { endpoint, startedMs, inSession } = this.plan;
     const { name, shared } = this.bucket;
     this.end();
     endpoint.recordOutcome(startedMs, outcome);
+    inSession?.onAnswer(outcome);
     const result = resultOf(outcome, endpoint.url);
     shared.contexts.onSeen({ bucket: name, key: this.key, sort: undefined }, result.context);
     this.resolve?.(result);

@@ -56,7 +56,7 @@ const REPEATABLE: ReadonlySet<string> = new Set<FailureCode>([
 export function retryRuleFor(failure: Failure, wasUnsent: boolean, isIdempotent = false): RetryRule {
   if (wasUnsent || failure.code === "draining") return "free";
   if (failure.mayHaveApplied && !isIdempotent) return "never";
-  if (failure.code === "unavailable") return "owners";
+  if (failure.code === "unavailable" || failure.code === "behind") return "owners";
   return REFUSED_HERE.has(failure.code) || REPEATABLE.has(failure.code) ? "budget" : "never";
 }
 
@@ -93,6 +93,7 @@ export function backoffMs(retries: number, backoff: Backoff, random: Random): nu
 /** With these codes, `mayHaveApplied` in the node's answer is reliable. */
 const TRUSTED: ReadonlySet<string> = new Set<FailureCode>([
   "unavailable",
+  "behind",
   "timeout",
   "failed",
   "overloaded",

@@ -7,7 +7,8 @@ import type { TransientSet } from "../util/transient-map.js";
 import type { Levels } from "./arguments.js";
 import type { CallQueue } from "./call-turns.js";
 import type { ClusterClock } from "./cluster-clock.js";
-import type { Contexts } from "./contexts.js";
+import type { HttpAnswer } from "./connection/messages.js";
+import type { Address, Contexts } from "./contexts.js";
 import type { Watches } from "./feed/shared-reader.js";
 import type { ClientLimits } from "./limits.js";
 import type { Locks } from "./locks.js";
@@ -30,6 +31,13 @@ export interface Admission {
   readonly underWay: TransientSet<Closable>;
 }
 
+/** The part that a session has in one call. */
+export interface InSession {
+  /** The parameter that says what the session has seen, ready for more parameters. */
+  readonly parameter: string;
+  onAnswer(answer: HttpAnswer): void;
+}
+
 export interface ClientParts extends Admission {
   readonly knownNodes: KnownNodes;
   readonly learner: RingLearner;
@@ -47,6 +55,8 @@ export interface ClientParts extends Admission {
   /** The levels of calls that have none. */
   readonly levels: Levels;
   readonly mayHedge: boolean;
+  /** For the buckets of a session: begins a call on a key. */
+  readonly session?: (address: Address) => InSession;
   /** The calls are made for many callers at once, so a trace counts them to none. */
   readonly isBackground?: boolean;
   readonly locks: Locks;

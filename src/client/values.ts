@@ -11,7 +11,17 @@ import { BYTES_TYPE, essenceOf, JSON_TYPE, TEXT_TYPE } from "../util/json-value.
 import type { HttpAnswer } from "./connection/messages.js";
 import { badRequest, MurmurError, type Sibling } from "./errors.js";
 import { jsonOf, kindOf, shown } from "./json.js";
-import type { ChangeResult, Consistency, GetResult, MapEdit, Plain, ReadResult, Replica, SetEdit } from "./options.js";
+import type {
+  ChangeResult,
+  Consistency,
+  GetResult,
+  MapEdit,
+  Plain,
+  ReadResult,
+  Replica,
+  SetEdit,
+  WriteResult,
+} from "./options.js";
 
 /** With this header, siblings come as JSON. A single value comes as it is stored. */
 export const GET_HEADERS: readonly string[] = ["Accept", "application/json"];
@@ -127,10 +137,15 @@ export function encodeOp(op: object): Uint8Array {
   return utf8(jsonOf(op, "edit"));
 }
 
+export function writeResultOf({ headers }: HttpAnswer): WriteResult {
+  const context = headers["murmur-context"] as string;
+  return headers["murmur-reset"] === undefined ? { context } : { context, reset: true };
+}
+
 /** The result of a change of a counter, a set or a map, from the answer to its POST. */
-export function changeOf<Value>({ body, headers }: HttpAnswer, node: string): ChangeResult<Value> {
-  const value = innerValue<Value>(parsed(body));
-  if (value !== undefined) return { value, context: headers["murmur-context"] as string };
+export function changeOf<Value>(answer: HttpAnswer, node: string): ChangeResult<Value> {
+  const value = innerValue<Value>(parsed(answer.body));
+  if (value !== undefined) return { value, ...writeResultOf(answer) };
   throw new MurmurError({
     code: "bad-answer",
     detail: "the answer to this change cannot be read; it may have been applied",
@@ -141,10 +156,11 @@ export function changeOf<Value>({ body, headers }: HttpAnswer, node: string): Ch
 }
 
 /** The result of a `get` as a counter, a set or a map; `absent` is the value of a key that does not exist. */
-export function readOf<Value>({ found, context, replicas, value: json }: GetResult, absent: Value): ReadResult<Value> {
+export function readOf<Value>(result: GetResult, absent: Value): ReadResult<Value> {
+  const { found, context, replicas, reset, value: json } = result;
   const value = found ? innerValue<Value>(json) : absent;
   const isOfKind = typeof value === typeof absent && Array.isArray(value) === Array.isArray(absent);
-  if (value !== undefined && isOfKind) return { found, value, context, replicas };
+  if (value !== undefined && isOfKind) return { found, value, context, replicas, ...(reset && { reset }) };
   const kind = Array.isArray(absent) ? "set" : KINDS[typeof absent];
   throw badRequest(`this key is not a ${kind}: its bucket has another type; read it with get`);
 }
@@ -199,6 +215,11 @@ function parameterOf(entry: string, name: string): string | undefined {
 
 /** The result of a `get`: one value, several siblings, or none. */
 export function resultOf<Value>(answer: HttpAnswer, node: string): GetResult<Value> {
+  const result = foundIn<Value>(answer, node);
+  return answer.headers["murmur-reset"] === undefined ? result : { ...result, reset: true };
+}
+
+function foundIn<Value>(answer: HttpAnswer, node: string): GetResult<Value> {
   const { status, headers, body } = answer;
   const context = headers["murmur-context"] as string;
   const replicas = answer.replicas ?? parseServerTiming(headers["server-timing"] as string | undefined);

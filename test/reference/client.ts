@@ -16,6 +16,7 @@ const RECEIVERS: Readonly<Record<string, string>> = {
   MurmurClient: "db",
   Bucket: "bucket",
   Index: "index",
+  Session: "session",
   Transaction: "tx",
 };
 

@@ -323,6 +323,7 @@ const LEVEL_NOT_MET: ReadonlySet<string> = new Set<ProblemCode>([
   "clock-skew",
   "disk-full",
   "index-building",
+  "behind",
 ]);
 /** The codes with which one node refuses all requests. The node has then changed nothing. */
 const REFUSES_ALL: ReadonlySet<string> = new Set<ProblemCode>(["draining", "clock-skew"]);

@@ -16,6 +16,7 @@ import type { View } from "../crdt/lattice.js";
 import { type ChangeId, type Op, withoutRemovals } from "../crdt/operation.js";
 import type { EditAnswer } from "../crdt/redis-value.js";
 import type { AnyLattice } from "../crdt/registry.js";
+import type { Seen } from "../crdt/seen.js";
 import { CLIENT, type Stamp, stampAfter } from "../crdt/stamp.js";
 import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
@@ -233,6 +234,8 @@ export interface ReadRequest extends Checked {
   /** How often the read has waited to begin again; see `Restarts` in quorum-request.ts. */
   readonly restarts?: number;
   readonly known?: KnownStates | undefined;
+  /** For a read of a session, what that has seen of the key; see sessions.ts. */
+  readonly seen?: Seen | undefined;
   /** The memory that the read may take. Without it there is no bound. */
   readonly allowance?: Allowance | undefined;
 }
@@ -272,6 +275,10 @@ export interface WriteRequest extends Checked {
   readonly takesLatest?: boolean | undefined;
   /** The state, if it was read just now: a change that reads first need not read it again. */
   readonly found?: MergedState;
+  /** For a write of a session, what that has seen of the key; see sessions.ts. */
+  readonly seen?: Seen | undefined;
+  /** A state that the owner must merge before it makes the change. Unlike `found`, it replaces no read. */
+  readonly follows?: MergedState | undefined;
   /** The client's own timestamp, in microseconds since 1970, for registers whose bucket allows it. It is never raised. */
   readonly stampUs?: number | undefined;
   /**
@@ -349,6 +356,8 @@ export type FailureKind =
   | "unavailable"
   /** Too few owners answered before the deadline. */
   | "timeout"
+  /** What a session has seen is at none of the owners that have answered. */
+  | "behind"
   /** So many owners refused (a full disk, a damaged row) that the level cannot be met any more. */
   | "failed"
   /** No owner has the key, but the disks of all of them were replaced at the same time: it may have existed. */
@@ -415,6 +424,8 @@ export type ReadOutcome =
       readonly replicas: readonly ReplicaCall[];
       /** Owners that were sent the merged state because they were behind. */
       readonly repaired: readonly NodeId[];
+      /** Whether no owner has what the read's session had seen any more. */
+      readonly isReset?: boolean | undefined;
     }
   | Failed;
 
@@ -426,6 +437,9 @@ export type WriteOutcome =
       readonly view?: View;
       /** The answer to each edit of an `edit-redis`, which has these in place of a view. */
       readonly answers?: readonly EditAnswer[];
+      /** For a write of a session, what that has seen now, and whether no owner had what it had seen before. */
+      readonly seen?: Seen;
+      readonly isReset?: boolean | undefined;
       readonly replicas: readonly ReplicaCall[];
     }
   | Failed;

@@ -186,7 +186,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     this.calls.finish();
   }
 
-  private ask(node: NodeId, role: "first" | "hedge"): void {
+  protected ask(node: NodeId, role: "first" | "hedge"): void {
     this.calls.ask<Kind>(node, role, this.question, (reply) => {
       // No reply: the deadline reports this replica as late.
       if (reply === undefined || this.hasNoRoom) return;

@@ -255,6 +255,11 @@ export class ReadTally<State = unknown> {
     this.join = this.lattice.merge(this.join, held);
   }
 
+  /** Whether an owner has answered, and was ready then. */
+  hasAnswered(node: NodeId): boolean {
+    return this.answered.has(node);
+  }
+
   /** Whether an owner is known to hold the whole merged state. */
   holds(node: NodeId): boolean {
     const known = this.known.get(node);

@@ -65,7 +65,7 @@ export function isLevelOne(level: Level): boolean {
   return level === "ONE" || level === "LOCAL_ONE";
 }
 
-function outcomeOf(parts: CoordinatorParts, request: ReadRequest, found: StateOutcome): ReadOutcome {
+export function outcomeOf(parts: CoordinatorParts, request: ReadRequest, found: StateOutcome): ReadOutcome {
   if (!found.ok) return found;
   const { state, replicas, repaired } = found;
   const lattice = parts.latticeOf(request.bucket);
@@ -132,7 +132,7 @@ function readHere(
   };
 }
 
-class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {
+export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {
   private readonly answerAges: AnswerAges;
 
   constructor(

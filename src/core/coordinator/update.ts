@@ -95,8 +95,9 @@ export class UpdatePath {
 
   begin(): void {
     this.parts.budget.earn(DEFAULT_HEDGE.budgetPercent);
-    const { op, context, bucket, id, found } = this.request;
-    const change = { row: this.row, op, context, id, known: undefined, hasRead: false };
+    const { op, context, bucket, id, found, follows } = this.request;
+    const known = follows && { state: follows.encoded(), createdAtUs: follows.createdAtUs };
+    const change = { row: this.row, op, context, id, known, hasRead: false };
     const lattice = this.parts.latticeOf(bucket);
     if (id !== undefined || lattice.readsFirst(op, context)) {
       if (found === undefined) this.readFirst(lattice, change);
@@ -105,12 +106,13 @@ export class UpdatePath {
   }
 
   private readFirst(lattice: AnyLattice, change: RowChange): void {
-    const { bucket, key, sort, op, level } = this.request;
+    const { bucket, key, sort, op, level, follows } = this.request;
     // Every edit of the type `redis` reads first. Levels below a majority must stay writable without one.
     const isOptional = op.kind === "edit-redis" && WITHOUT_MAJORITY.includes(level);
     const deadlineMs = this.calls.remainingMs * (isOptional ? OPTIONAL_READ_SHARE : 1);
     const read = { bucket, key, sort, level: this.readLevel, deadlineMs, hedge: DEFAULT_HEDGE, readRepair: false };
-    readState(this.parts, read, (found) => {
+    const known = follows && { states: [{ state: follows.state, isReady: true }], readAtUs: follows.createdAtUs };
+    readState(this.parts, known === undefined ? read : { ...read, known }, (found) => {
       if (this.calls.isFinished) return;
       if (found.ok) this.askWith(lattice, change, found);
       else if (isOptional) this.askNext(change);
@@ -146,7 +148,7 @@ export class UpdatePath {
     const majority = quorumOf(among.length);
     const isBelow = planFor(level, this.owners, here).required < majority;
     const needed = isBelow ? 0 : majority - (among.length - others.length);
-    const read = { lattice: parts.latticeOf(request.bucket), row, others, needed };
+    const read = { lattice: parts.latticeOf(request.bucket), row, others, needed, follows: request.follows };
     new OtherReplicas(parts, read, calls, {
       onRead: (known) => this.askOne(owner, { ...change, known, hasRead: true }),
       onUncounted: (other) => this.host.onUncounted(other),
@@ -261,6 +263,7 @@ interface OtherReplicasRequest {
   readonly others: readonly Owner[];
   /** How many ready owners among them must answer. */
   readonly needed: number;
+  readonly follows: WriteRequest["follows"];
 }
 
 interface OtherReplicasHost extends Pick<UpdateHost, "onUncounted"> {
@@ -298,7 +301,8 @@ class OtherReplicas {
     private readonly host: OtherReplicasHost,
   ) {
     this.answerAges = new AnswerAges(parts.entryAges, request.lattice);
-    this.state = request.lattice.bottom;
+    this.state = request.follows === undefined ? request.lattice.bottom : request.follows.state;
+    this.answerAges.oldestUs = Math.min(this.answerAges.oldestUs, request.follows?.createdAtUs ?? Infinity);
     this.awaited = new Set(request.others.flatMap(({ node, alive }) => (alive ? [node] : [])));
   }
 

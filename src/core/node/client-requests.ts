@@ -7,6 +7,7 @@ import { writeWithTicket } from "../agreement/tickets/write-with-ticket.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
 import { keyNameOf } from "../coordinator/hot-keys.js";
 import { isLevelOne, readAtOnce } from "../coordinator/read.js";
+import { isFinal, readInSession, writeInSession } from "../coordinator/sessions.js";
 import { write } from "../coordinator/write.js";
 import type { Ring } from "../ring/ring.js";
 import type { Turn } from "../turn.js";
@@ -15,6 +16,8 @@ import type { EarlyRequests } from "./early-requests.js";
 import { type Begin, READ, type RequestKind, WRITE } from "./request-kinds.js";
 import { withStoredName } from "./stored-names.js";
 import type { NodeParts } from "./wiring.js";
+
+type BeginWrite = Begin<WriteRequest, WriteOutcome>;
 
 export class ClientRequests {
   constructor(
@@ -28,8 +31,9 @@ export class ClientRequests {
   read(request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
     const outcome = this.readAtOnce(request);
     if (outcome !== undefined) return done(outcome);
-    const { coalescedReads, gathered } = this.parts.coordinators;
-    const begin = this.prepare(READ, request, (begun, answer) => coalescedReads.read(begun, answer), done);
+    const { single, coalescedReads, gathered } = this.parts.coordinators;
+    const read: Begin<ReadRequest, ReadOutcome> = (begun, answer) => coalescedReads.read(begun, answer);
+    const begin = this.prepare(READ, request, (begun, answer) => readInSession(single, begun, answer, read), done);
     if (gathered.takesRead(withStoredName(this.ring.topology.drops, request))) gathered.add(begin);
     else this.turn.run(begin);
   }
@@ -41,8 +45,10 @@ export class ClientRequests {
     const { bucket, key, level, checkedAtStep = step } = request;
     if (!isLevelOne(level) || single.limits.hotKeyCacheMs > 0) return undefined;
     if (!this.early.isOver || topology.new !== undefined || checkedAtStep !== step) return undefined;
-    const outcome = this.turn.run(() => readAtOnce(single, withStoredName(topology.drops, request), ownAnswer));
-    if (outcome !== undefined) hotKeys.record(keyNameOf(bucket, key), "read");
+    const stored = withStoredName(topology.drops, request);
+    const outcome = this.turn.run(() => readAtOnce(single, stored, ownAnswer));
+    if (outcome === undefined || !isFinal(single, stored, outcome)) return undefined;
+    hotKeys.record(keyNameOf(bucket, key), "read");
     return outcome;
   }
 
@@ -53,15 +59,21 @@ export class ClientRequests {
       const { tickets } = this.parts.agreement;
       this.serve(WRITE, request, (begun, answer) => writeWithTicket(single, tickets, begun, answer), done);
     } else if (gathered.takesWrite(withStoredName(this.ring.topology.drops, request))) {
-      gathered.add(this.prepare(WRITE, request, (begun, answer) => write(gathered.parts, begun, answer), done));
+      const begin = this.inSession(request, (begun, answer) => write(gathered.parts, begun, answer));
+      gathered.add(this.prepare(WRITE, request, begin, done));
     } else {
-      this.serve(
-        WRITE,
-        request,
-        (begun, answer) => increments.take(begun, answer, single) || write(single, begun, answer),
-        done,
-      );
+      // An increment that must follow a state cannot share the write of others.
+      const begin = this.inSession(request, (begun, answer) => {
+        if (begun.follows !== undefined || !increments.take(begun, answer, single)) write(single, begun, answer);
+      });
+      this.serve(WRITE, request, begin, done);
     }
+  }
+
+  private inSession({ seen }: WriteRequest, begin: BeginWrite): BeginWrite {
+    if (seen === undefined) return begin;
+    const { single, ownAnswer } = this.parts.coordinators;
+    return (begun, answer) => writeInSession(single, begun, seen, ownAnswer, begin, answer);
   }
 
   /** Begins a request now. Gathered requests begin before it, so that writes reach their owners in the order of their calls. */

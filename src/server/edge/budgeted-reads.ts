@@ -233,7 +233,7 @@ function within<Request extends Timed>(request: Request, allowance: Allowance, w
 
 /** Does what `within` does and names the step, with each field by its name, which is faster. */
 function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number, step: number): ReadRequest {
-  const { bucket, key, sort, level, hedge, readRepair, isInParts, lateNode } = request;
+  const { bucket, key, sort, level, hedge, readRepair, isInParts, lateNode, seen } = request;
   const deadlineMs = timeLeftMs(request.deadlineMs, waitedMs);
   return {
     bucket,
@@ -245,6 +245,7 @@ function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number
     readRepair,
     isInParts,
     lateNode,
+    seen,
     allowance,
     checkedAtStep: step,
   };

@@ -19,6 +19,7 @@ const SIBLINGS_REMEDY = "GET and PUT with Murmur-Context; or `murmur resolve BUC
 const CODE_OF: Readonly<Record<FailureKind, ProblemCode>> = {
   unavailable: "unavailable",
   timeout: "timeout",
+  behind: "behind",
   failed: "failed",
   "data-lost": "data-lost",
   overloaded: "overloaded",

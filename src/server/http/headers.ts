@@ -29,6 +29,7 @@ import {
   isEmptyContext,
   isUncheckedContext,
 } from "../../core/crdt/causal-context.js";
+import { type Seen, seenText } from "../../core/crdt/seen.js";
 import { etagOfVersion } from "../../util/etag.js";
 import { essenceOf } from "../../util/json-value.js";
 import type { Edge } from "../edge/edge.js";
@@ -135,6 +136,12 @@ function agreedHeaders(text: string, context: Context, replicas: readonly Replic
   const list = ["Murmur-Context", text, "ETag", etag, ...(fence === 0 ? [] : ["Murmur-Fence", String(fence)])];
   addTiming(list, replicas);
   return { context: text, etag, list };
+}
+
+/** The headers of an answer in a session. */
+export function sessionHeaders(seen: Seen | undefined, isReset: boolean | undefined): string[] {
+  if (seen === undefined) return [];
+  return ["Murmur-Seen", seenText(seen), ...(isReset === true ? ["Murmur-Reset", "true"] : [])];
 }
 
 /**

@@ -145,6 +145,9 @@ const OVERLOAD: Metrics = {
     "Reads and writes that arrived together, and shared their messages to peers.",
   ),
   murmur_requests_direct_total: counter("Gets, puts and deletes that were answered on the direct path."),
+  murmur_session_catch_ups_total: counter("Reads and writes of sessions that had to ask all replicas.", {
+    outcome: "found, reset, failed",
+  }),
   murmur_reads_cached_total: counter("Reads of hot keys that were answered from the cache."),
 };
 

@@ -17,12 +17,21 @@ import type { KeyQuery } from "../../../api/parameters.js";
 import { PROBLEM_TYPE, Problem } from "../../../api/problem.js";
 import { contentTypeToSend, expiryText, valueJson } from "../../../api/value-json.js";
 import type { Failure, ReadRequest } from "../../../core/coordinator/coordinator.js";
+import { seenIn } from "../../../core/coordinator/sessions.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import type { Content } from "../../../core/crdt/lattice.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { problemOf } from "../../edge/failure-problems.js";
-import { acceptsEnvelope, addTiming, isActiveContent, keyHeaders, startMs, tookMs } from "../headers.js";
+import {
+  acceptsEnvelope,
+  addTiming,
+  isActiveContent,
+  keyHeaders,
+  sessionHeaders,
+  startMs,
+  tookMs,
+} from "../headers.js";
 import { unmetStatus } from "../preconditions.js";
 import { rememberingParser } from "../repeated-query.js";
 import type { HttpResponse } from "../server/http-call.js";
@@ -66,7 +75,7 @@ export const GET_VALUE: DataRoute = {
       [ENVELOPE_TYPE]: ENVELOPE,
     }),
   },
-  problems: [...DATA_PROBLEMS, "precondition-failed", "type-mismatch"],
+  problems: [...DATA_PROBLEMS, "behind", "precondition-failed", "type-mismatch"],
   begin: read,
 };
 
@@ -94,6 +103,7 @@ function envelope(address: Address, query: KeyQuery, outcome: Found, context: st
     siblings: contents.length > 1 ? contents.map(valueJson) : [],
     ...(outcome.isMerged ? { merged: true } : {}),
     context,
+    ...(outcome.isReset ? { reset: true } : {}),
     level: query.level,
     replicas: outcome.replicas.map((asked) => ({
       node: asked.node,
@@ -136,19 +146,20 @@ function read(call: HttpCall): Problem | undefined {
 
 export function readRequestOf(
   { bucket, key }: Address,
-  { level, deadlineMs, hedge, readRepair, sort, part }: KeyQuery,
+  { level, deadlineMs, hedge, readRepair, sort, part, seen }: KeyQuery,
   headers: IncomingHttpHeaders,
   checkedAtStep: number,
 ): ReadRequest {
   const isInParts = part === undefined ? undefined : true;
   const lateNode = headers["murmur-late"] as string | undefined;
-  return { bucket, key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode, checkedAtStep };
+  return { bucket, key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode, seen, checkedAtStep };
 }
 
 export function answerRead(call: HttpCall, query: KeyQuery, outcome: MergedOutcome): void {
   const { part } = query;
-  if (!outcome.ok) sendFailure(call.edge, call.response, outcome.failure);
-  else answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) });
+  if (!outcome.ok) return sendFailure(call.edge, call.response, outcome.failure);
+  const more = sessionHeaders(query.seen && seenIn(outcome.view), outcome.isReset);
+  answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) }, more);
 }
 
 /**
@@ -168,7 +179,12 @@ export function sendFailure(
   sendProblem(edge, response, problemOf(failure, [...headers, ...more]));
 }
 
-function answer({ edge, request, response, address }: HttpCall, query: KeyQuery, outcome: Found): void {
+function answer(
+  { edge, request, response, address }: HttpCall,
+  query: KeyQuery,
+  outcome: Found,
+  more: readonly string[],
+): void {
   const { contents, context } = outcome.view;
   const [content] = contents;
   const { accept } = request.headers;
@@ -179,7 +195,7 @@ function answer({ edge, request, response, address }: HttpCall, query: KeyQuery,
     etag,
     list,
   } = keyHeaders(owner, context, outcome.replicas, formOf(outcome, accept), edge.bucket(address.bucket).isAgreed);
-  list.push("Vary", "Accept");
+  list.push("Vary", "Accept", ...more);
   const expiresAt = expiryText(contents);
   if (expiresAt !== undefined) list.push("Murmur-Expires", expiresAt);
   // Preconditions apply only to what would be answered by 200 (RFC 9110, 13.2.1).

@@ -38,6 +38,7 @@ const PLAIN_HEADERS: ReadonlySet<string> = new Set([
   "content-type",
   "murmur-context",
   "murmur-began",
+  "murmur-sent",
   "murmur-delete",
   "murmur-late",
   "authorization",
@@ -175,6 +176,7 @@ export class DirectCall {
       const content = outcome.ok ? outcome.view.contents[0] : undefined;
       if (
         !outcome.ok ||
+        outcome.isReset === true ||
         !this.isUsual(outcome.view.context, durationMs) ||
         (content?.value.length ?? 0) > VALUE_BYTES_MAX
       ) {
@@ -200,6 +202,8 @@ export class DirectCall {
       const durationMs = edge.record("write", request.bucket, request.level, outcome, this.startedMs);
       if (
         outcome.ok &&
+        outcome.isReset !== true &&
+        (outcome.seen ?? outcome.context) === outcome.context &&
         this.isUsual(outcome.context, durationMs) &&
         clockHeader(edge, request.attempt, false).length === 0
       ) {

@@ -1,0 +1,104 @@
+/** Sessions through the client and over HTTP, at a real node. core/coordinator/sessions.test.ts has stale replicas. */
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { z } from "zod";
+import { eventually } from "../eventually.js";
+import { type OneNode, startOneNode } from "../one-node.js";
+
+let node: OneNode;
+before(async () => {
+  const types = ["counter", "set", "map", "row", "redis"].map((type) => `${type}: { type: ${type} }`);
+  node = await startOneNode(`buckets: { ${types.join(", ")}, agreed: { writes: agreed } }`);
+});
+after(() => node.stop());
+
+async function metric(name: string): Promise<number> {
+  const text = await (await fetch(`${node.url}/metrics`)).text();
+  const lines = text.split("\n").filter((line) => line.startsWith(name));
+  return lines.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
+}
+
+test("a session has the calls on one key of every type, and no others", async () => {
+  const session = node.db.session();
+  const [counter, set, map, row] = ["counter", "set", "map", "row"].map((name) => session.bucket(name));
+  assert.ok(counter && set && map && row);
+  assert.equal(await set.has("none", "a"), false);
+  assert.equal(session.token(), "");
+  await counter.add("k", 2);
+  await set.addTo("k", ["a", "b"]);
+  await set.removeFrom("k", "a");
+  await map.editMap("k", { set: { name: "Ada" } }, { return: "minimal" });
+  await row.put("k", "cell", { sort: "1" });
+  assert.deepEqual(
+    [
+      (await counter.add("k", 1)).value,
+      await set.size("k"),
+      await map.field("k", "name"),
+      await row.exists("k", { sort: "1" }),
+    ],
+    [3, 1, "Ada", true],
+  );
+  assert.equal(await metric("murmur_session_catch_ups_total"), 0);
+  // @ts-expect-error A session has no listings.
+  assert.equal(row.keys, undefined);
+});
+
+test("a bucket of a session keeps its schema and its type", async () => {
+  const users = node.db.session().bucket("users", { schema: z.object({ name: z.string().default("Ada") }) });
+  await users.put("ada", {});
+  const name: string | undefined = (await users.get("ada")).value?.name;
+  assert.equal(name, "Ada");
+  // @ts-expect-error The name is a text.
+  await assert.rejects(users.put("ada", { name: 1 }), /the schema of users refuses/);
+});
+
+test("fresh reads and writes of a session take the direct path, and its token has what they were answered", async () => {
+  await node.db.createBucket("direct");
+  let token = "";
+  await eventually(async () => {
+    const session = node.db.session();
+    const before = await metric("murmur_requests_direct_total");
+    await session.bucket("direct").put("k", "mine");
+    assert.equal((await session.bucket("direct").get("k")).value, "mine");
+    token = session.token();
+    return (await metric("murmur_requests_direct_total")) - before === 2;
+  });
+
+  await node.db.dropBucket("direct");
+  await node.db.createBucket("direct");
+  const resets: unknown[] = [];
+  const bucket = node.db.session(token, { onReset: (address) => resets.push(address) }).bucket("direct");
+  const [first, second] = [await bucket.get("k"), await bucket.get("k")];
+  assert.deepEqual([first.found, first.reset, second.found, second.reset], [false, true, false, undefined]);
+  assert.deepEqual(resets, [{ bucket: "direct", key: "k", sort: undefined }]);
+});
+
+test("what a session cannot promise is refused by name", async () => {
+  const { db } = node;
+  const session = db.session();
+  await assert.rejects(session.bucket("agreed").get("k"), /writes: agreed` needs no session/);
+  await assert.rejects(session.bucket("redis").get("k"), /sessions do not cover buckets of the type redis/);
+  await assert.rejects(session.bucket("b").put("k", 1, { consistency: "ANY" }), /a session cannot write at ANY/);
+  await assert.rejects(session.bucket("b").get("k", { readRepair: "never" }), /a session needs read repair/);
+  assert.throws(() => db.session("not a token"), /the token is not valid/);
+  assert.throws(() => db.session({ ttl: "1h" } as never), /takes a token or undefined, and then its options/);
+  assert.throws(() => db.session(null, { ttl: "soon" }), /ttl takes a duration/);
+  const listing = await fetch(`${node.url}/v1/buckets/b/keys?seen=`);
+  assert.match(await listing.text(), /unknown parameter \\"seen\\"/);
+});
+
+test("over HTTP each answer has the next value of seen, which is no context", async () => {
+  const url = `${node.url}/v1/buckets/b/keys/http`;
+  const put = await fetch(`${url}?seen=`, { method: "PUT", body: "mine" });
+  const seen = put.headers.get("murmur-seen") as string;
+  const accept = "application/vnd.murmur+json";
+  const got = await fetch(`${url}?timeout=5s&seen=${seen}`, { headers: { accept } });
+  assert.deepEqual([got.headers.get("murmur-seen"), ((await got.json()) as { level: string }).level], [seen, "ONE"]);
+  const other = await fetch(`${url}-other?seen=${seen}`, { headers: { accept } });
+  assert.deepEqual([other.headers.get("murmur-reset"), other.headers.get("murmur-seen")], ["true", ""]);
+  assert.equal(((await other.json()) as { reset: boolean }).reset, true);
+  assert.equal((await fetch(url)).headers.get("murmur-seen"), null);
+  const wrong = [put.headers.get("murmur-context"), seen.slice(0, -1), "%20", `${seen}&seen=`, "B".repeat(2000)];
+  for (const text of wrong) assert.equal((await fetch(`${url}?seen=${text}`)).status, 400, String(text));
+  assert.equal((await fetch(url, { method: "PUT", body: "1", headers: { "murmur-context": seen } })).status, 400);
+});
