@@ -50,6 +50,7 @@ import {
   UPDATED_TYPES,
 } from "./script/script.js";
 import { collectsWithinSeconds, forgetMsMax } from "./script/short-limits.js";
+import { SESSION_BUCKETS, SessionClients } from "./session-clients.js";
 import { datacentersOf, SimCluster, type SimClusterOptions } from "./sim-cluster.js";
 import { Trace } from "./trace.js";
 import { type Tally, Workload } from "./workload.js";
@@ -117,6 +118,7 @@ class Simulation {
   private agreedClients: AgreedClients | undefined;
   private indexClients: IndexClients | undefined;
   private dropClients: DropClients | undefined;
+  private sessionClients: SessionClients | undefined;
   private feedReaders: readonly FeedReader[] = [];
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
   private checkingMs = 0;
@@ -208,6 +210,7 @@ class Simulation {
     if (script.shape.indexed !== undefined) this.beginIndexClients(script.shape.indexed);
     this.beginFeedReaders();
     if (script.shape.dropGapMs !== undefined) this.beginDropClients(script.shape.dropGapMs);
+    if (script.shape.sessionGapMs !== undefined) this.beginSessionClients(script.shape.sessionGapMs);
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {
       // Nothing runs between the steps of one moment, so that their requests arrive together.
@@ -255,6 +258,11 @@ class Simulation {
   private beginDropClients(gapMs: number): void {
     this.dropClients = new DropClients(this.hostFor("drops"), this.script.shape);
     this.dropClients.tick(gapMs);
+  }
+
+  private beginSessionClients(gapMs: number): void {
+    this.sessionClients = new SessionClients(this.hostFor("sessions"), this.script, this.faults.losses);
+    this.sessionClients.tick(gapMs);
   }
 
   private hostFor(clients: string): AgreedHost {
@@ -355,6 +363,7 @@ class Simulation {
     this.agreedClients?.stop();
     this.indexClients?.stop();
     this.dropClients?.stop();
+    this.sessionClients?.stop();
     return this.converge();
   }
 
@@ -380,6 +389,7 @@ class Simulation {
           this.keys.size +
             this.modelledKeys.size +
             (this.indexClients?.keys.length ?? 0) +
+            (this.sessionClients?.keys.length ?? 0) +
             (this.agreedClients?.keys.length ?? 0),
         )
       : 0;
@@ -478,6 +488,7 @@ class Simulation {
       else failure ??= `${opStart.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
     }
     this.indexClients?.readAll();
+    failure = this.sessionClients?.readAll() ?? failure;
     this.dropClients?.readAll(this.faults.harmed.size > 0 || this.faults.counts.has("damage"));
     this.agreedClients?.readAll(LAST_DEADLINE_MS);
     // A range ends before a cell that cannot be read. A read of the cell itself repairs it, so rows come last.
@@ -533,6 +544,7 @@ function clusterOf(
       ...(shape.feeds && { [BUCKET]: {} }),
       ...(shape.indexed && indexedBuckets(shape.indexed)),
       ...(shape.dropGapMs !== undefined && dropBuckets(shape)),
+      ...(shape.sessionGapMs !== undefined && SESSION_BUCKETS),
     },
     types: [
       ...(shape.hasAgreedCell === true ? [AGREED_BUCKET] : []),

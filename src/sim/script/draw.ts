@@ -28,6 +28,7 @@ import { withIndex } from "./draw-indexes.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
+import { withSessions } from "./draw-sessions.js";
 import type { NodeTime, Operation, RangeReading, Request, Script, ScriptStep, Shape } from "./script.js";
 import { collectsWithinSeconds, forgetsWithin, withShortLimits } from "./short-limits.js";
 
@@ -72,11 +73,9 @@ export function drawScript(seed: number): Script {
   const script = withSmallSegments(random.fork("segments"), { seed, shape: scrubbed, hedge, swarm, steps });
   const whole = changesLayout ? withLayoutChanges(last, script, durationMs) : withNight(last, script);
   const followed = withFeeds(random.fork("feed readers"), withIndex(random.fork("secondary index"), whole, durationMs));
-  return withAgreedClients(
-    random.fork("agreed clients"),
-    withDrops(random.fork("drops"), followed, durationMs),
-    durationMs,
-  );
+  const dropped = withDrops(random.fork("drops"), followed, durationMs);
+  const agreed = withAgreedClients(random.fork("agreed clients"), dropped, durationMs);
+  return withSessions(random.fork("sessions"), agreed, durationMs);
 }
 
 const HEDGES: readonly HedgePolicy[] = [

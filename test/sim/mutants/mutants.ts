@@ -20,6 +20,7 @@ import { REGRESSION_MUTANTS } from "./regression-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
 import { REPEATED_WRITE_MUTANTS } from "./repeated-write-mutants.js";
 import { DURABILITY_MUTANTS, MERGE_MUTANTS, STAMP_MUTANTS, VOTE_MUTANTS } from "./replica-mutants.js";
+import { SESSION_MUTANTS } from "./session-mutants.js";
 import { SLOW_MUTANTS } from "./slow-mutants.js";
 import { SQLITE_MUTANTS } from "./sqlite-mutants.js";
 import { TABLE_MUTANTS } from "./table-mutants.js";
@@ -66,6 +67,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DEAD_VALUE_MUTANTS,
   ...LAYOUT_MUTANTS,
   ...REPEATED_WRITE_MUTANTS,
+  ...SESSION_MUTANTS,
   ...SQLITE_MUTANTS,
   ...REGRESSION_MUTANTS,
 ];

@@ -1,0 +1,40 @@
+/** Sessions, each time without one of their guards. */
+import type { Mutant } from "./mutant.js";
+
+const SESSIONS = "core/coordinator/sessions.js";
+
+function mutant(name: string, defect: string, file: string, find: string, replace: string): Mutant {
+  const needs: Mutant["needs"] = ({ shape }) => shape.sessionGapMs !== undefined;
+  return { name: `session-${name}`, defect, edits: [{ file, find, replace }], needs };
+}
+
+export const SESSION_MUTANTS: readonly Mutant[] = [
+  mutant(
+    "content-with-live-owners",
+    "a session gives up what it has seen although an owner is down",
+    SESSIONS,
+    "this.owners = owners;",
+    "this.owners = owners.filter(({ alive }) => alive);",
+  ),
+  mutant(
+    "sets-by-last-stamp",
+    "a session compares sets, counters and siblings by their highest stamp",
+    "core/crdt/seen.js",
+    "if (!isRegister)",
+    "if (false)",
+  ),
+  mutant(
+    "overflow-without-bit",
+    "a session forgets a key that has no room",
+    "client/sessions/seen-keys.js",
+    "setBit(filter.bits, hash % FILTER_BITS);",
+    "",
+  ),
+  mutant(
+    "write-without-state",
+    "the owner that makes a session's change is not given what the session has seen",
+    SESSIONS,
+    "follows: isKnown ? found : undefined",
+    "follows: undefined",
+  ),
+];
