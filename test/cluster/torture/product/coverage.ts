@@ -91,6 +91,7 @@ export const COVERAGE = {
     drawn: [
       ...["get", "put", "delete", "create", "compareAndSet", "update", "add", "editSet", "editMap", "batch"],
       ...["transact", "transaction", "eachCell", "clearCells", "deleteAllCells", "eachKey", "index", "changes"],
+      "session",
       ...["createBucket", "alterBucket", "dropBucket", "createIndex", "dropIndex"],
     ],
     readOnly: `

@@ -1,5 +1,5 @@
 /** The ways in which each door writes and reads data. A workload draws what it wants, and then one of its door's ways. */
-import type { BatchResult } from "../../../../src/client/client.js";
+import type { BatchResult, MurmurError, SessionBucket } from "../../../../src/client/client.js";
 import { INDEX } from "./buckets.js";
 import { type Doors, errorOf, type Problem } from "./doors.js";
 import {
@@ -133,6 +133,62 @@ const CLIENT: Ways = {
         const cells = await all(db.bucket(bucket).eachCell(key));
         return cells.flatMap((cell) => itemsOfResult(key, cell.sort, cell));
       }),
+  ],
+};
+
+/** The token of each door's session. It lives through all that happens to the cluster, as a cookie does. */
+const TOKENS = new WeakMap<Doors, string>();
+
+/**
+ * Makes a call at ONE in a session that has just read the key at QUORUM. So the call must come after all that the model
+ * takes for acknowledged. Each step gets only the token of the one before.
+ */
+function afterQuorum<Result>(
+  doors: Doors,
+  { bucket, key, sort }: Place,
+  call: (bucket: SessionBucket) => Promise<Result>,
+  isWrite = true,
+): Promise<Result> {
+  return doors.client("session", async (db) => {
+    const step = async <Answer>(use: (bucket: SessionBucket) => Promise<Answer>) => {
+      const session = db.session(TOKENS.get(doors));
+      const answer = await use(session.bucket(bucket));
+      TOKENS.set(doors, session.token());
+      return answer;
+    };
+    const readQuorum = () => step((keys) => keys.get(key, { sort, consistency: "QUORUM" }));
+    await readQuorum();
+    const result = await step(call);
+    if (!isWrite) return result;
+    // This read must find the write, and leaves it on a majority.
+    const unknown = ({ code, detail }: Pick<MurmurError, "code" | "detail">) =>
+      errorOf({ code, detail, mayHaveApplied: true });
+    const { reset } = await readQuorum().catch((error) => Promise.reject(unknown(error)));
+    if (reset) throw unknown({ code: "reset", detail: "the write is on no replica any more" });
+    return result;
+  });
+}
+
+const SESSION: Ways = {
+  put: [
+    (doors, put) =>
+      afterQuorum(doors, put, (bucket) => bucket.put(put.key, documentOf(put.id), { sort: put.sort, ttl: put.ttl })),
+  ],
+  change: [
+    (doors, change) =>
+      afterQuorum<unknown>(doors, change, (bucket) => {
+        const { key, shape, value } = change;
+        if (shape === "counter") return bucket.add(key, value as number);
+        const edit = opOf(change) as object;
+        return shape === "set" ? bucket.editSet(key, edit) : bucket.editMap(key, edit);
+      }),
+  ],
+  remove: [(doors, place) => afterQuorum(doors, place, (bucket) => bucket.delete(place.key, { sort: place.sort }))],
+  read: [
+    async (doors, { bucket, key, sort }) => {
+      const result = await afterQuorum(doors, { bucket, key, sort }, (keys) => keys.get(key, { sort }), false);
+      return itemsOfResult(key, sort, result);
+    },
   ],
 };
 
@@ -296,6 +352,7 @@ const DYNAMODB: Ways = {
 
 export const WAYS = {
   client: CLIENT,
+  session: SESSION,
   http: HTTP,
   redis: REDIS,
   dynamodb: DYNAMODB,

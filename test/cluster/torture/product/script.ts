@@ -9,7 +9,7 @@ import { KINDS as FAULTS, type Kind as Fault } from "../schedule.js";
 import { type Declaration, drawDeclaration } from "./buckets.js";
 import { POINTS, type Point } from "./gate.js";
 
-export const WORKLOADS = ["client", "http", "redis", "dynamodb", "command", "feed", "index"] as const;
+export const WORKLOADS = ["client", "session", "http", "redis", "dynamodb", "command", "feed", "index"] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
 /** The actions of an operator, each with the number of its cards. The upgrade is put in where a script needs one. */

@@ -19,6 +19,7 @@ import type { Site } from "./site.js";
 
 const PAUSE_MS: Readonly<Record<Workload, number>> = {
   client: 120,
+  session: 240,
   http: 120,
   redis: 150,
   dynamodb: 200,
@@ -273,5 +274,6 @@ function canUse(workload: Workload, { name, settings }: Bucket): boolean {
   if (workload === "feed") return settings.hasFeed === true;
   if (workload === "index") return settings.hasIndex === true && hasValues(kind);
   if (workload === "dynamodb" || name === TABLE) return workload === "dynamodb" && name === TABLE;
+  if (workload === "session" && traitsOf(kind).settings.writes !== undefined) return false;
   return traitsOf(kind)[workload === "redis" ? "redisShapes" : "shape"] !== undefined;
 }
