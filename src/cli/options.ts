@@ -26,6 +26,8 @@ const ID_KEY = () =>
   );
 export const KEY = () => new Argument("<key>").argParser(textOfWord);
 export const SORT = () => new Option("--sort <key>", "in a row bucket: the sort key of the cell").argParser(textOfWord);
+export const SESSION_FILE = () =>
+  new Option("--session-file <file>", "read and write after all that the session in this file has seen of the key");
 const CONTEXT = () =>
   new Option("--context <context>", "the causal context of your last read: the write supersedes what you read");
 export const IF_VERSION = () =>
@@ -66,7 +68,7 @@ export function withListOptions(command: Command, json?: Option): Command {
 }
 
 export function withWriteOptions(command: Command): Command {
-  for (const option of [WRITE_LEVEL, TIMEOUT, SORT, CONTEXT, ID_KEY, TRACE]) command.addOption(option());
+  for (const option of [WRITE_LEVEL, TIMEOUT, SORT, CONTEXT, ID_KEY, SESSION_FILE, TRACE]) command.addOption(option());
   return withClusterOptions(command);
 }
 

@@ -8,7 +8,10 @@ import type { ServerResponse } from "node:http";
 import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
 import { disturb } from "../../src/cli/bench/own-cluster.js";
+import { ALL_OWNERS_TEXT } from "../../src/core/crdt/seen.js";
+import { ClientSender } from "../../src/testing/load/client.js";
 import { scanStart } from "../../src/testing/load/mix.js";
+import type { LoadPlan } from "../../src/testing/load/plan.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { eventually } from "../eventually.js";
 import { startCluster } from "../patient-cluster.js";
@@ -50,6 +53,32 @@ async function fakeNode(context: TestContext, onRead = (_count: number, _respons
   };
   return node;
 }
+
+test("--session reads and writes in sessions at ONE, and refuses what they cannot do", async () => {
+  const { code, stdout, stderr } = await bench("--session", "--mix", "A", "--bucket", "own", "--json", ...COLD);
+  assert.equal(code, 0, stderr);
+  const { session, levels, sides } = JSON.parse(stdout);
+  assert.deepEqual([session, levels, sides[0].errors], [true, { read: "ONE", write: "ONE" }, {}]);
+  assert.match((await bench("--session", "--mix", "E")).stderr, /a session has no scans/);
+  assert.match((await bench("--session", "--write-consistency", "ANY")).stderr, /cannot write at ANY/);
+  assert.match((await murmur(["bench", "--session", "--node", "localhost:1"])).stderr, /needs MurmurClient/);
+});
+
+test("in sessions, a read tells the node what the write of its key was answered", async (context) => {
+  const node = await FakeNode.start();
+  const plan = { urls: [node.url], bucket: "b", timeoutMs: 30_000, inSessions: true };
+  const sender = new ClientSender(plan as Partial<LoadPlan> as LoadPlan, undefined);
+  context.after(() => Promise.all([sender.close(), node.stop()]));
+  const told: unknown[] = [];
+  node.instead = ({ path, query }, response) => {
+    if (path.includes("/keys/")) told.push(query.get("seen"));
+    response.setHeader("Murmur-Seen", ALL_OWNERS_TEXT);
+    return false;
+  };
+  for (const value of [Buffer.from("v"), undefined])
+    await new Promise((ended) => sender.ask({ target: 0, rank: 1, value }, 30_000, ended));
+  assert.deepEqual(told, ["", ALL_OWNERS_TEXT]);
+});
 
 test("--compare --json has both policies, the run's own hedges, and the floor; the warm-up does not count", async () => {
   const readsBefore = await metric("murmur_reads_total");

@@ -26,7 +26,7 @@ test("a lesson takes guesses, shows its requests, and leaves nothing behind", as
 
 test("without a name the lessons are listed, and a wrong name is corrected", async () => {
   assert.match((await murmur(["lesson"])).stdout, /^quorums +How many must answer\?/);
-  assert.equal(JSON.parse((await murmur(["lesson", "--json"])).stdout).length, 12);
+  assert.equal(JSON.parse((await murmur(["lesson", "--json"])).stdout).length, 13);
   const { code, stderr } = await murmur(["lesson", "quorum"]);
   assert.deepEqual([code, stderr], [2, 'murmur: there is no lesson "quorum"; did you mean quorums?\n']);
 });

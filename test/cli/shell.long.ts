@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { shellWord } from "../../src/util/words.js";
 import { eventually } from "../eventually.js";
+import { startOneNode } from "../one-node.js";
 import { FakeNode, MAIN, start, temporaryFolder } from "./harness.js";
 
 const [CTRL_C, CTRL_D, UP] = ["\u0003", "\u0004", "\u001b[A"];
@@ -28,6 +29,21 @@ test("piped lines share a connection, go on after an error, and end with the cod
   assert.deepEqual([code, stdout, sockets.size], [2, "one\none\n", 1], stderr);
   assert.match(stderr, /cannot read it.*\n\([\d.,]+ ms\)\nline 2 ended with exit code 2/);
   assert.deepEqual([node.last.query.get("r"), node.last.query.get("hedge")], ["ONE", "p95"]);
+});
+
+test("a session lasts until it is switched off, and commands outside it say so", async (context) => {
+  const node = await startOneNode("");
+  context.after(() => node.stop());
+  await node.db.createBucket("a");
+  const folder = temporaryFolder();
+  const shell = start(["shell", "--node", node.url], { TMPDIR: folder });
+  const covered = ["session on", "put a k one", "put a l two", "bucket drop a --yes", "bucket create a", "get a k"];
+  const outside = ["keys a", "get a k l", "delete a m n", "get a k --replicas"];
+  shell.process.stdin?.end([...covered, ...outside, "session off", "keys a", "session on", "get a l"].join("\n"));
+  const { stderr } = await shell.ended;
+  assert.deepEqual(stderr.match(/^.*: reset/gm), ["a/k: reset"], stderr);
+  assert.equal(stderr.match(/runs outside the session/g)?.length, outside.length, stderr);
+  assert.deepEqual(readdirSync(folder), []);
 });
 
 test("in a terminal, Ctrl-C and Ctrl-D end a command and not the shell", { skip: !hasScript }, async (context) => {

@@ -17,6 +17,7 @@ import { openTab, skip, startBrowser, type Tab } from "./browser.js";
 /** What comes true in each step, as a learner would pick it. */
 const ANSWERS: Readonly<Record<string, readonly RegExp[]>> = {
   quorums: [/all three replicas/, /^Lisbon/, /refuses/, /is refused/, /^QUORUM/],
+  sessions: [/^Lisbon/, /refuses/, /^one/],
   hints: [/succeeds/, /one for each/, /deliver their hints/, /^Oslo/],
   cart: [/neither/, /^both/, /^one/],
   hedging: [/^200 ms/, /a little more/, /slowest few/],

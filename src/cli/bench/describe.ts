@@ -50,7 +50,7 @@ export function settingLines(result: BenchResult): Array<readonly [subject: stri
   const time = `${seconds} s${policies.length > 1 ? " each, in turns" : ""}, after ${warmUpSeconds} s of warm-up`;
   const via = setup.via === "client" ? "through MurmurClient" : "plain HTTP";
   return [
-    ["load", `${mix}, ${grouped(rate)} a second, ${via}`],
+    ["load", `${mix}${settings.inSessions ? ", in sessions" : ""}, ${grouped(rate)} a second, ${via}`],
     ["hedging", `${hedging}; ${time}; ${isComplete ? "the run was complete" : "stopped early"}`],
     ["cluster", clusterText(result)],
     ...(fault === undefined ? [] : [["fault", FAULT_TEXTS[fault]] as const]),

@@ -26,6 +26,7 @@ export function resultJson(result: BenchResult): object {
     seconds,
     warmUpSeconds,
     levels,
+    session: settings.inSessions,
     via: setup.via,
     replication: setup.replication,
     fault,

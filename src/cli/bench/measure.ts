@@ -94,6 +94,7 @@ class Run {
       writes,
       readLevel,
       writeLevel,
+      inSessions: settings.inSessions,
       arrivals: { kind: "each" },
       lastingMs: 0,
       timeoutMs: TIMEOUT_MS,

@@ -24,6 +24,7 @@ export interface BenchOptions extends ClusterOptions {
   readonly readConsistency?: string;
   readonly writeConsistency?: string;
   readonly hedge?: string;
+  readonly session?: boolean;
   readonly compare?: boolean;
   readonly fault?: Fault;
   readonly html?: string;
@@ -42,6 +43,7 @@ export interface Settings extends Mix {
   /** The consistency level of reads, or undefined for that of the bucket. */
   readonly readLevel: string | undefined;
   readonly writeLevel: string | undefined;
+  readonly inSessions?: boolean | undefined;
   /** The hedging policies that take turns; undefined is that of the bucket. */
   readonly policies: readonly (string | undefined)[];
   /** The fault of a cluster that the command starts itself, or undefined to measure the running cluster. */
@@ -60,7 +62,8 @@ const ROUNDS_MAX = 40;
 const FLOOR_SECONDS_MAX = 12;
 
 export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = process.platform): Settings {
-  const { bucket, distribution, consistency, hedge, compare, fault, warmUp } = options;
+  const { bucket, distribution, session, hedge, compare, fault, warmUp } = options;
+  const consistency = options.consistency ?? (session ? "ONE" : undefined);
   checkBucket(bucket);
   if (compare && hedge === NEVER)
     throw usage("--compare --hedge never: both sides would be the same; name another policy");
@@ -69,6 +72,9 @@ export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = pr
   }
   const mix = Object.hasOwn(MIXES, options.mix) ? MIXES[options.mix] : undefined;
   if (mix === undefined) throw usage(`--mix: expected one of ${Object.keys(MIXES).join(", ")}, found ${options.mix}`);
+  if (session && mix.reads === "scan") throw usage("--session: a session has no scans; name another --mix");
+  if (session && options.node !== undefined)
+    throw usage("--session needs MurmurClient, and --node sends plain HTTP; name the cluster with --config");
   const seconds = countOf("--seconds", options.seconds, SECONDS_MAX);
   const ownWarmUp = warmUp === undefined || warmUp === "0" ? 0 : countOf("--warm-up", warmUp, SECONDS_MAX);
   return {
@@ -82,6 +88,7 @@ export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = pr
     bucket,
     readLevel: options.readConsistency ?? consistency,
     writeLevel: options.writeConsistency ?? consistency,
+    inSessions: session,
     policies: compare ? [NEVER, hedge] : [hedge],
     fault,
   };

@@ -101,8 +101,10 @@ function checkType(bucket: string, type: string | undefined): void {
 export async function tryRequests({ cluster }: BenchTarget, settings: Settings): Promise<void> {
   const { bucket, readLevel, writeLevel, policies } = settings;
   const path = keyPath(bucket, keyName(0));
-  const read = await cluster.ask({ method: "GET", path, query: { r: readLevel, hedge: policies.at(-1) } });
+  const seen = settings.inSessions ? "" : undefined;
+  const read = await cluster.ask({ method: "GET", path, query: { r: readLevel, hedge: policies.at(-1), seen } });
   if (read.status !== 200 && read.status !== 404) throw problemFailure(read);
-  const written = await cluster.ask({ method: "PUT", path, query: { w: writeLevel }, body: Buffer.from("murmur") });
+  const body = Buffer.from("murmur");
+  const written = await cluster.ask({ method: "PUT", path, query: { w: writeLevel, seen }, body });
   if (written.status >= 300) throw problemFailure(written);
 }

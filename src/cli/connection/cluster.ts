@@ -11,7 +11,7 @@ import type { AxiosResponse, AxiosStatic } from "axios";
 import type { ItemAnswer } from "../../api/answers.js";
 import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
-import { problemSubjectOf } from "../../client/earlier-releases.js";
+import { lackOfRelease, problemSubjectOf } from "../../client/earlier-releases.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import {
   type ConfigMistake,
@@ -19,6 +19,7 @@ import {
   mistakeLine,
   parseClusterFile,
 } from "../../server/cluster-file/cluster-file.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import { authority, isLocalUrl } from "../../util/network.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
@@ -69,7 +70,7 @@ export const ANSWER_TIMEOUT_MS = 5000;
 
 /**
  * Sends requests to the first node that answers. The next node is tried when the
- * request was certainly not sent, when the node refuses all requests at present, or when
+ * request was certainly not sent, when the node refuses what another may take, or when
  * sending it twice does no harm. A write that was sent and got no answer may have been
  * applied: that is reported, and the write is not sent again.
  */
@@ -98,7 +99,7 @@ export class Cluster {
       try {
         const response = await this.send(axios, url, request);
         const answer = answerOf(url, response, performance.now() - started);
-        if (!refusesAllRequests(answer)) return answer;
+        if (!isRefusalOfNode(answer)) return answer;
         refusal ??= answer;
       } catch (error) {
         if (error instanceof OtherCluster) {
@@ -330,7 +331,9 @@ const REFUSES_ALL: ReadonlySet<string> = new Set<ProblemCode>(["draining", "cloc
 
 /** The failure that ends the command, from an answer that reports a problem. */
 export function problemFailure(answer: ClusterResponse): CommandFailure {
-  return failureOf(jsonOf(answer) as Problem, answer.status);
+  const problem = jsonOf(answer) as Problem;
+  const detail = lackOfRelease(answer.url, problem.detail);
+  return failureOf(detail ? { code: "unavailable", detail, mayHaveApplied: false } : problem, answer.status);
 }
 
 export function failureOf(problem: Problem, status?: number): CommandFailure {
@@ -352,6 +355,7 @@ const SAME_NAMES = ["timeout", "ttl", "hedge", "merge", "stamp", "fence", "sort"
 const OPTIONS: ReadonlyMap<string, string> = new Map([
   ["r", "--consistency"],
   ["w", "--consistency"],
+  ["seen", "session"],
   ["If-None-Match", "--if-absent"],
   ["If-Match", "--if-version"],
   ...SAME_NAMES.map((name) => [name, `--${name}`] as const),
@@ -376,13 +380,11 @@ export function exitCodeOf(code: string): ExitCode {
   return code === "bad-request" ? EXIT.usage : EXIT.failure;
 }
 
-function refusesAllRequests(answer: ClusterResponse): boolean {
-  if (answer.status !== 503) return false;
-  try {
-    return REFUSES_ALL.has((JSON.parse(answer.body.toString("utf8")) as Problem).code ?? "");
-  } catch {
-    return false;
-  }
+/** Whether the node refuses all requests at present, or is of a release that does not know this one. */
+function isRefusalOfNode({ status, url, body }: ClusterResponse): boolean {
+  if (status !== 400 && status !== 503) return false;
+  const { code = "", detail } = (tryParseJson(body.toString("utf8")) ?? {}) as Problem;
+  return REFUSES_ALL.has(code) || lackOfRelease(url, detail) !== undefined;
 }
 
 function answerOf(url: string, response: AxiosResponse<Buffer>, elapsedMs: number): ClusterResponse {

@@ -14,6 +14,7 @@ import { EXIT, type ExitCode, usage } from "../exit.js";
 import { inJsonLine, jsonLine } from "../output/one-line.js";
 import { counted, print, say, shellWord } from "../output/terminal.js";
 import { changeHeaders, openForKey, traceHeader, type WriteOptions } from "./get-put.js";
+import { askAboutKey, factsOf } from "./session-file.js";
 
 interface EditOptions extends WriteOptions {
   readonly return?: "minimal" | "representation";
@@ -100,7 +101,7 @@ async function update(
 ): Promise<Updated & { readonly name: string }> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const isMinimal = options.return === "minimal";
-  const answer = await cluster.ask({
+  const answer = await askAboutKey(cluster, bucket, key, options, {
     method: "POST",
     path: keyPath(bucket, key),
     query: { w: options.consistency, timeout: options.timeout, sort: options.sort },
@@ -119,7 +120,7 @@ async function update(
     : (jsonOf(answer) as Updated);
   // The value is taken from the text of the answer, where the numbers of a map have all their digits.
   const exact = () => (isMinimal ? "" : `"value":${inJsonLine(jsonAt(answer.body.toString(), ["value"]))},`);
-  if (options.json) print(`{"ok":true,${exact()}${jsonLine({ context, node: answer.url }).slice(1)}`);
+  if (options.json) print(`{"ok":true,${exact()}${jsonLine({ ...factsOf(answer), context }).slice(1)}`);
   else if (options.context !== undefined) say(`context: ${context}`);
   return { value, context, name };
 }

@@ -9,6 +9,7 @@ import { EXIT, type ExitCode } from "../exit.js";
 import { inJsonLine, jsonLine } from "../output/one-line.js";
 import { print, say, shown } from "../output/terminal.js";
 import { openForKey, type ReadOptions } from "./get-put.js";
+import { askAboutKey, factsOf } from "./session-file.js";
 
 /** Prints `true` or `false` for each element. The exit code says whether the set has all of them. */
 export async function has(
@@ -54,7 +55,7 @@ async function readPart(
 ): Promise<{ readonly json: string | undefined; readonly name: string }> {
   const { cluster, name } = await openForKey(bucket, key, options);
   const question = parameters.map(([parameter, value]) => `${parameter}=${encodeURIComponent(value)}`).join("&");
-  const answer = await cluster.ask({
+  const answer = await askAboutKey(cluster, bucket, key, options, {
     method: "GET",
     path: `${keyPath(bucket, key)}?${question}`,
     query: { r: options.consistency, timeout: options.timeout, sort: options.sort },
@@ -62,7 +63,7 @@ async function readPart(
   if (answer.status !== 200) throw problemFailure(answer);
   const { found, value } = jsonOf(answer) as { found: boolean; value?: unknown };
   const json = value === undefined ? undefined : inJsonLine(jsonAt(answer.body.toString(), ["value"]));
-  const rest = jsonLine({ context: answer.header("murmur-context"), node: answer.url }).slice(1);
+  const rest = jsonLine(factsOf(answer)).slice(1);
   if (options.json) print(`{"found":${found},${json === undefined ? "" : `"value":${json},`}${rest}`);
   return { json, name };
 }

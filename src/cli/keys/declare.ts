@@ -11,6 +11,7 @@ import {
   KEY,
   type OnExit,
   READ_LEVEL,
+  SESSION_FILE,
   SORT,
   TIMEOUT,
   TRACE,
@@ -51,10 +52,11 @@ export function addKeyCommands(program: Command, onExit: OnExit): void {
     )
     .addOption(SORT())
     .option("--merge <when>", "never: print siblings as they are, even if the bucket has a merge function")
+    .addOption(SESSION_FILE())
     .addOption(TRACE())
     .addOption(
       new Option("--replicas", "show what each replica holds, with timestamp and writer, and repair nothing").conflicts(
-        ["consistency", "hedge", "merge", "trace"],
+        ["consistency", "hedge", "merge", "sessionFile", "trace"],
       ),
     );
   withClusterOptions(get, JSON_VALUES()).action(async (bucket, keys, options) => {
@@ -148,7 +150,7 @@ function addWriteCommands(program: Command, onExit: OnExit): void {
       new Option(
         "--cells",
         "delete all cells of the key page by page, or those that --from, --to and --prefix select",
-      ).conflicts(["sort", "context", "idempotencyKey", "trace", "ifVersion", "fence"]),
+      ).conflicts(["sort", "context", "idempotencyKey", "sessionFile", "trace", "ifVersion", "fence"]),
     )
     .addOption(IF_VERSION())
     .addOption(FENCE());
@@ -220,9 +222,8 @@ function withEditOptions(command: Command): Command {
 
 /** Declares a command that reads a part of a set or a map. */
 function declarePart(parent: Command, name: string, description: string, ...lines: string[]): Command {
-  return withListOptions(
-    declare(parent, name, description, lines).argument("<bucket>").addArgument(KEY()).addOption(SORT()),
-  );
+  const command = declare(parent, name, description, lines).argument("<bucket>").addArgument(KEY());
+  return withListOptions(command.addOption(SORT()).addOption(SESSION_FILE()));
 }
 
 function addSizeCommand(parent: Command, description: string, line: string, onExit: OnExit): void {

@@ -22,6 +22,7 @@ import {
   type WriteOptions,
 } from "./get-put.js";
 import { keyBatchesOf, keysOf } from "./given-keys.js";
+import { askAboutKey } from "./session-file.js";
 
 interface DeleteOptions extends WriteOptions, CellOptions {
   readonly cells?: boolean;
@@ -40,7 +41,7 @@ export function remove(bucket: string, words: readonly string[], options: Delete
 
 async function removeOne(bucket: string, key: string, options: WriteOptions): Promise<ExitCode> {
   const { cluster, name } = await openForKey(bucket, key, options);
-  const answer = await cluster.ask({
+  const answer = await askAboutKey(cluster, bucket, key, options, {
     method: "DELETE",
     path: keyPath(bucket, key),
     query: { w: options.consistency, timeout: options.timeout, fence: options.fence, sort: options.sort },
@@ -63,6 +64,7 @@ const OF_ONE_KEY = {
   trace: "--trace",
   ifVersion: "--if-version",
   fence: "--fence",
+  sessionFile: "--session-file",
 } as const;
 const KEYS_AT_ONCE = 32;
 

@@ -40,6 +40,7 @@ export async function getMany(bucket: string, words: readonly string[], options:
   checkBucket(bucket);
   if (options.replicas) throw usage("--replicas shows the replicas of one key: give only one");
   if (options.trace) throw usage("--trace shows the read of one key: give only one");
+  if (options.sessionFile !== undefined) throw usage("--session-file is about one key: give only one");
   if (options.sort !== undefined) throw usage("--sort selects a cell of one key: give only one");
   const cluster = await openForKeys(options);
   const exitCodes = new Set<ExitCode>();

@@ -8,7 +8,6 @@ import { isUtf8 } from "node:buffer";
 import { fstatSync, readFileSync } from "node:fs";
 import type { EnvelopeAnswer, ProblemAnswer } from "../../api/answers.js";
 import { ENVELOPE_TYPE } from "../../api/headers.js";
-import { lackOfRelease } from "../../client/earlier-releases.js";
 import { bareVersion } from "../../util/etag.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
@@ -19,7 +18,6 @@ import {
   type Cluster,
   type ClusterOptions,
   type ClusterResponse,
-  failureOf,
   jsonOf,
   openCluster,
   problemFailure,
@@ -29,6 +27,7 @@ import { invocation } from "../invocation.js";
 import { visible, wordFor } from "../output/one-line.js";
 import { drawTrace, roleAndStateText, serverTimingLines, type TraceLine } from "../output/request-trace.js";
 import { commandLine, counted, printJson, say, shellWord, shown } from "../output/terminal.js";
+import { askAboutKey, factsOf } from "./session-file.js";
 import { printSiblings } from "./siblings.js";
 
 export interface KeyOptions extends ClusterOptions {
@@ -39,6 +38,7 @@ export interface KeyOptions extends ClusterOptions {
 
 interface CellOptions extends KeyOptions {
   readonly sort?: string;
+  readonly sessionFile?: string;
 }
 
 export interface ReadOptions extends CellOptions {
@@ -92,7 +92,7 @@ export async function readEnvelope(
   key: string,
   options: ReadOptions,
 ): Promise<EnvelopeAnswer> {
-  const answer = await cluster.ask({
+  const answer = await askAboutKey(cluster, bucket, key, options, {
     method: "GET",
     path: keyPath(bucket, key),
     query: {
@@ -125,7 +125,8 @@ export function sayHowToResolve(
   options: CellOptions,
 ): void {
   const { sort, node, config } = options;
-  const rest = { context, sort: sort === undefined ? undefined : wordFor(sort), node, config };
+  const cell = sort === undefined ? undefined : wordFor(sort);
+  const rest = { context, sort: cell, node, config, "session-file": options.sessionFile };
   const name = keyLabel(bucket, key, sort);
   say(`${name}: ${siblings.length} siblings need a decision; keep one of them, or store another value:`);
   say(`  ${commandLine("resolve", [bucket, wordFor(key)], { pick: "N", ...rest })}`);
@@ -146,7 +147,7 @@ export async function put(
   const { cluster, name } = await openForKey(bucket, key, options);
   const body = await valueBytes(value, options.file);
   const contentType = options.contentType ?? contentTypeOf(body, options.asJson);
-  const answer = await cluster.ask({
+  const answer = await askAboutKey(cluster, bucket, key, options, {
     method: "PUT",
     path: keyPath(bucket, key),
     query: {
@@ -199,17 +200,10 @@ export async function reportWrite(
   if (options.trace) traceHeader(title, answer);
   const context = answer.header("murmur-context");
   if (answer.status === 412) throw conditionFailure(answer, title, context);
-  if (answer.status >= 300) throw writeFailure(answer);
-  if (options.json) printJson({ ok: true, context, node: answer.url });
+  if (answer.status >= 300) throw problemFailure(answer);
+  if (options.json) printJson({ ok: true, ...factsOf(answer) });
   else say((await showsContext()) ? `${sentence}\ncontext: ${context}` : sentence);
   return EXIT.ok;
-}
-
-function writeFailure(answer: ClusterResponse): CommandFailure {
-  const failure = problemFailure(answer);
-  const detail = lackOfRelease(answer.url, failure.message);
-  if (detail === undefined) return failure;
-  return failureOf({ code: "unavailable", detail, mayHaveApplied: false });
 }
 
 /**

@@ -30,6 +30,7 @@ import {
   sayHowToResolve,
   type WriteOptions,
 } from "./get-put.js";
+import { askAboutKey } from "./session-file.js";
 import { printSiblings } from "./siblings.js";
 
 interface ResolveOptions extends WriteOptions {
@@ -57,7 +58,7 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   const chosen = chosenValue(siblings, options);
   if (chosen === undefined) return undecided(bucket, key, envelope, options);
   const ttl = await ttlFor(cluster, bucket, chosen);
-  const answer = await cluster.ask({
+  const answer = await askAboutKey(cluster, bucket, key, options, {
     method: "PUT",
     path: keyPath(bucket, key),
     query: { w: options.consistency, timeout: options.timeout, sort: options.sort, ttl },
@@ -109,7 +110,8 @@ function nothingToResolve(
   if (!read.found) return EXIT.notFound;
   if (pick === undefined && value === undefined) return EXIT.ok;
   const rest = { "content-type": contentType, context: read.context, sort: sort && wordFor(sort), node, config };
-  say(`nothing was written; to replace that value: ${commandLine("put", [bucket, wordFor(key), "VALUE"], rest)}`);
+  const put = commandLine("put", [bucket, wordFor(key), "VALUE"], { ...rest, "session-file": options.sessionFile });
+  say(`nothing was written; to replace that value: ${put}`);
   return EXIT.conditionFailed;
 }
 

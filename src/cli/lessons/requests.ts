@@ -24,6 +24,8 @@ export interface NodeResponse<Body = unknown> {
   /** The parsed body; undefined unless it is JSON. */
   readonly body: Body;
   readonly context: string;
+  /** What a session has now seen of the key. */
+  readonly seen: string;
   readonly timing: string;
   readonly elapsedMs: number;
 }
@@ -37,8 +39,8 @@ export function senderWith(agent: Agent): Send {
   return <Body>(url: string, { method, path, body, headers }: Request, timeoutMs = TIMEOUT_MS) =>
     new Promise<NodeResponse<Body>>((resolve) => {
       const startedMs = performance.now();
-      const end = (status: number, json: unknown, context = "", timing = "") =>
-        resolve({ status, body: json as Body, context, timing, elapsedMs: performance.now() - startedMs });
+      const end = (status: number, json: unknown, context = "", seen = "", timing = "") =>
+        resolve({ status, body: json as Body, context, seen, timing, elapsedMs: performance.now() - startedMs });
       const fail = () => end(0, undefined);
       const type = body === undefined ? {} : { "Content-Type": "application/json" };
       const options = {
@@ -48,8 +50,10 @@ export function senderWith(agent: Agent): Send {
         headers: { Accept: "application/json", ...type, ...headers },
       };
       const sent = request(`${url}${path}`, options, (response) => {
-        const { "murmur-context": context = "", "server-timing": timing = "" } = response.headers;
-        text(response).then((got) => end(response.statusCode ?? 0, tryParseJson(got), `${context}`, `${timing}`), fail);
+        const told = ["murmur-context", "murmur-seen", "server-timing"].map((name) =>
+          response.headers[name]?.toString(),
+        );
+        text(response).then((got) => end(response.statusCode ?? 0, tryParseJson(got), ...told), fail);
       });
       sent.on("timeout", () => sent.destroy()).on("error", fail);
       sent.end(body === undefined ? undefined : JSON.stringify(body));

@@ -14,10 +14,13 @@ export interface Settings {
   readonly ca?: string;
   readonly consistency?: string | undefined;
   readonly hedge?: string | undefined;
+  readonly session?: boolean | undefined;
+  /** The file in which the shell keeps its session, which so outlives an interrupted command. */
+  readonly sessionFile?: string | undefined;
   readonly trace?: boolean | undefined;
 }
 
-type SettingName = "consistency" | "hedge" | "trace";
+type SettingName = "consistency" | "hedge" | "session" | "trace";
 
 const LEVELS: readonly string[] = LEVEL_NAMES;
 
@@ -25,6 +28,7 @@ const LEVELS: readonly string[] = LEVEL_NAMES;
 export const USUAL_VALUES: Readonly<Record<SettingName, readonly string[]>> = {
   consistency: [...LEVELS, "default"],
   hedge: ["p95", "p99", "tied", "always", "never", "default"],
+  session: ["on", "off"],
   trace: ["on", "off"],
 };
 
@@ -45,6 +49,7 @@ export function parseSetting(name: SettingName, text: string): Settings[SettingN
       if (lower === "off") return "never";
       if (parseHedgePolicy(lower) !== undefined) return lower;
       throw wrong("a policy such as p95, 10ms, tied or never, or default");
+    case "session":
     case "trace":
       if (lower === "on" || lower === "off") return lower === "on" || undefined;
       throw wrong("on or off");
@@ -53,7 +58,8 @@ export function parseSetting(name: SettingName, text: string): Settings[SettingN
 
 export function settingText(settings: Settings, name: SettingName): string {
   const value = settings[name];
-  if (name === "trace") return `trace: ${value ? "on" : "off"}`;
+  if (name === "session" || name === "trace") return `${name}: ${value ? "on" : "off"}`;
+  if (name === "consistency" && settings.session) return `consistency: ${value ?? "ONE, as in every session"}`;
   if (value === "ANY") return "consistency: ANY for writes; reads have the level of their bucket";
   return `${name}: ${value ?? "that of each bucket"}`;
 }
@@ -77,6 +83,12 @@ export function applySettings(command: Command, settings: Settings): void {
     throw usage(`${command.name()} needs a cluster file, and this shell has only --node: add --config FILE`);
   }
   for (const name of ["config", "node", "tokenFile", "ca"] as const) apply(name);
+  const keys: unknown = command.processedArgs[1];
+  const hasManyKeys = Array.isArray(keys) && (keys.length > 1 || keys[0] === "-");
+  if (!hasManyKeys) apply("sessionFile");
+  const usesData = optionFor("consistency") || ["changes", "lock", "transact"].includes(command.name());
+  if (settings.session && usesData && command.getOptionValue("sessionFile") === undefined)
+    say("this command runs outside the session, which covers only reads and writes of one key or cell");
   // Tools for whole buckets choose a level at which they miss nothing, and `bucket set --hedge` changes a bucket.
   const isQuery = optionFor("consistency") && optionFor("timeout");
   if (!isQuery) {
@@ -85,7 +97,5 @@ export function applySettings(command: Command, settings: Settings): void {
   }
   if (settings.consistency !== "ANY" || optionFor("consistency")?.description.includes("ANY")) apply("consistency");
   apply("hedge");
-  const keys: unknown = command.processedArgs[1];
-  const hasManyKeys = Array.isArray(keys) && (keys.length > 1 || keys[0] === "-");
   if (!hasManyKeys) apply("trace");
 }

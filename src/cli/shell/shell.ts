@@ -1,8 +1,9 @@
 /**
  * `murmur shell`: a loop that reads a line, and runs it as the arguments of `murmur`.
  */
-import { homedir } from "node:os";
-import { join } from "node:path";
+import { mkdtempSync, rmSync } from "node:fs";
+import { homedir, tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import { type Cluster, openCluster } from "../connection/cluster.js";
 import { keepConnections } from "../connection/tls.js";
@@ -55,7 +56,8 @@ class Shell {
     try {
       for (let number = 1; !this.isOver; number++) {
         await this.runner.start();
-        const line = await this.lines.next(`${this.clusterName} [${this.settings.consistency ?? "default"}]> `);
+        const modes = [this.settings.consistency, this.settings.session && "session"].filter(Boolean);
+        const line = await this.lines.next(`${this.clusterName} [${modes.join(", ") || "default"}]> `);
         if (line === undefined || this.isOver) break;
         const exitCode = await this.runLine(line).catch(reportFailure);
         if (exitCode === EXIT.ok || this.lines instanceof TypedLines) continue;
@@ -66,6 +68,7 @@ class Shell {
     } finally {
       this.lines.close();
       await this.runner.stop();
+      this.keepSession(false);
       for (const signal of SIGNALS) process.off(signal, onSignal);
     }
   }
@@ -97,8 +100,17 @@ class Shell {
     }
     if (!isSetting(name)) return this.runCommand(words);
     if (rest.length > 0) this.settings = { ...this.settings, [name]: parseSetting(name, rest.join(" ")) };
+    this.keepSession(this.settings.session === true);
     say(settingText(this.settings, name));
     return EXIT.ok;
+  }
+
+  /** Gives a session that has begun its file, and removes that of one that has ended. */
+  private keepSession(isOn: boolean): void {
+    const { sessionFile: before } = this.settings;
+    if (!isOn && before !== undefined) rmSync(dirname(before), { recursive: true, force: true });
+    const sessionFile = isOn ? (before ?? join(mkdtempSync(join(tmpdir(), "murmur-shell-")), "session")) : undefined;
+    this.settings = { ...this.settings, sessionFile };
   }
 
   private async help(words: readonly string[]): Promise<number> {

@@ -2,19 +2,26 @@
  * Sends the load through `MurmurClient`, as a program does: the client chooses the node, hedges and retries.
  */
 import { type Bucket, type GetOptions, MurmurClient, MurmurError, type PutOptions } from "../../client/client.js";
+import type { SessionBucket } from "../../client/sessions/types.js";
 import { scanStart } from "./mix.js";
 import { keyName, type LoadPlan } from "./plan.js";
 import { type ClientHedges, type LoadRequest, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
 
+/** Each session has keys of its own, and no more than it can remember. */
+const KEYS_PER_SESSION = 1000;
+
 export class ClientSender implements Sender {
   private readonly client: MurmurClient;
   private readonly bucket: Bucket;
+  private readonly sessions: SessionBucket[] | undefined;
   private readonly reading: GetOptions;
   private readonly writing: PutOptions;
 
-  constructor({ urls, token, ca, bucket, readLevel, writeLevel, timeoutMs }: LoadPlan, hedge: string | undefined) {
+  constructor(plan: LoadPlan, hedge: string | undefined) {
+    const { urls, token, ca, bucket, readLevel, writeLevel, timeoutMs } = plan;
     this.client = new MurmurClient({ nodes: urls, timeoutMs, ...(token && { token }), ...(ca && { ca }) });
     this.bucket = this.client.bucket(bucket);
+    this.sessions = plan.inSessions ? [] : undefined;
     this.reading = { ...(readLevel && { consistency: readLevel }), ...(hedge && { hedge }) };
     this.writing = { ...(writeLevel && { consistency: writeLevel }) };
   }
@@ -26,15 +33,23 @@ export class ClientSender implements Sender {
 
   ask({ rank, value, scanKeys }: LoadRequest, _restMs: number, ended: OnEnded): void {
     const key = keyName(rank);
+    const bucket = this.bucketFor(rank);
     const onError = (error: unknown) => ended(error instanceof MurmurError ? error.code : String(error));
     if (scanKeys !== undefined) this.scan(rank, scanKeys).then(() => ended(undefined), onError);
     else if (value === undefined) {
-      this.bucket.get(key, this.reading).then((got) => ended(got.found ? undefined : NO_VALUE, got.replicas), onError);
-    } else this.bucket.put(key, value, this.writing).then(() => ended(undefined), onError);
+      bucket.get(key, this.reading).then((got) => ended(got.found ? undefined : NO_VALUE, got.replicas), onError);
+    } else bucket.put(key, value, this.writing).then(() => ended(undefined), onError);
   }
 
   close(): void {
     void this.client.close();
+  }
+
+  private bucketFor(rank: number): SessionBucket {
+    if (this.sessions === undefined) return this.bucket;
+    const index = Math.floor(rank / KEYS_PER_SESSION);
+    this.sessions[index] ??= this.client.session().bucket(this.bucket.name);
+    return this.sessions[index];
   }
 
   /** A listing has no values, so a batch reads them. */

@@ -72,6 +72,8 @@ export interface LoadPlan extends Mix {
   /** The consistency level of reads, and below that of writes. Undefined stands for the bucket's own. */
   readonly readLevel?: string | undefined;
   readonly writeLevel?: string | undefined;
+  /** Whether gets and puts are calls of sessions, if `via` is `client`. */
+  readonly inSessions?: boolean | undefined;
   /** How long a node may wait for the replicas, if `via` is `http`. Undefined stands for the node's default. */
   readonly deadlineMs?: number;
   /** What is measured. The default is the cluster, with the bucket's hedging policy. */

@@ -14,6 +14,7 @@ const cross = (x: number, y: number): Stroke => ["red", `M${x - 6} ${y - 6}l12 1
 
 const SIGNS: Readonly<Record<string, readonly Stroke[]>> = {
   quorums: [dot("lit", 14, 26, 10), dot("lit", 46, 26, 10), dot("hollow", 78, 26, 10)],
+  sessions: [dot("written", 14, 34, 10), ["blue", "M22 18c12-14 36-14 48 0m-9-1l9 1-1-9"], dot("lit", 78, 34, 10)],
   hints: [cross(14, 26), note(38), note(55), note(72)],
   cart: [["blue", "M6 26h20c20 0 14-16 38-16M26 26c20 0 14 16 38 16"], dot("written", 76, 10), dot("written", 76, 42)],
   hedging: [["dashed", "M6 14h80"], ["blue", "M26 36h28"], dot("lit", 66, 36)],

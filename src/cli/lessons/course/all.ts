@@ -13,10 +13,12 @@ import { LOCKS } from "./locks.js";
 import { ONCE } from "./once.js";
 import { QUORUMS } from "./quorums.js";
 import { REPAIR } from "./repair.js";
+import { SESSIONS } from "./sessions.js";
 import { TRANSACTIONS } from "./transactions.js";
 
 export const LESSONS: readonly Lesson[] = [
   QUORUMS,
+  SESSIONS,
   HINTS,
   CART,
   HEDGING,
