@@ -7,7 +7,8 @@ import { test } from "node:test";
 const MAY_IMPORT: Record<string, readonly string[]> = {
   util: [],
   core: ["util"],
-  sim: ["core", "util"],
+  // Simulated sessions keep what they have seen with the code of the real client.
+  sim: ["client/sessions", "core", "util"],
   api: ["core", "util"],
   server: ["api", "core", "util"],
   client: ["core/crdt", "core/ring", "util"],

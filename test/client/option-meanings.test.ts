@@ -57,6 +57,7 @@ const OPTIONS = {
     onlyGivenNodes: true,
     token: "secret",
     onGap: () => {},
+    onReset: () => {},
     onError: () => {},
   },
 };

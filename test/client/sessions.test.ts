@@ -2,12 +2,13 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { z } from "zod";
+import { happens, pick, SeededRandom } from "../../src/util/seeded-random.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 
 let node: OneNode;
 before(async () => {
-  const types = ["counter", "set", "map", "row", "redis"].map((type) => `${type}: { type: ${type} }`);
+  const types = ["counter", "set", "map", "row", "siblings", "redis"].map((type) => `${type}: { type: ${type} }`);
   node = await startOneNode(`buckets: { ${types.join(", ")}, agreed: { writes: agreed } }`);
 });
 after(() => node.stop());
@@ -39,8 +40,39 @@ test("a session has the calls on one key of every type, and no others", async ()
     [3, 1, "Ada", true],
   );
   assert.equal(await metric("murmur_session_catch_ups_total"), 0);
-  // @ts-expect-error A session has no listings.
-  assert.equal(row.keys, undefined);
+  true satisfies Extract<keyof typeof row, "keys" | "range" | "getMany" | "update"> extends never ? true : false;
+  assert.equal("keys" in row, false);
+});
+
+test("at the only replica no call finds its session ahead, with any context, idempotency key or repetition", async () => {
+  const random = new SeededRandom("sessions");
+  const session = node.db.session();
+  for (const name of ["b", "siblings", "counter", "set", "map"]) {
+    const bucket = session.bucket(name);
+    const contexts: string[] = [];
+    for (let step = 0; step < 40; step++) {
+      const key = `mixed ${step >> 3}`;
+      if (step % 8 === 0) contexts.length = 0;
+      const context = happens(random, 0.5) ? contexts.at(pick(random, [-1, -2])) : undefined;
+      const options = { context, idempotencyKey: happens(random, 0.4) ? `id-${step}` : undefined };
+      const part = pick(random, ["a", "b"]);
+      const removes = happens(random, 0.4);
+      const change = () => {
+        if (name === "counter") return bucket.add(key, 1, options);
+        if (name === "set") return bucket.editSet(key, removes ? { remove: [part] } : { add: [part] }, options);
+        if (name !== "map") return bucket.put(key, step, options);
+        return bucket.editMap(key, removes ? { remove: [part] } : { counters: { [part]: 1 } }, options);
+      };
+      const write = happens(random, 0.3) ? () => bucket.delete(key, options) : change;
+      for (let times = pick(random, [1, 1, 2]); times > 0; times--) {
+        await write().catch((error) => assert.equal(error.code, "outdated-context", error.message));
+        const read = await bucket.get(key);
+        contexts.push(read.context);
+        const what = `${name}, step ${step}, ${write === change ? "change" : "delete"} ${JSON.stringify(options)}`;
+        assert.equal(read.reset, undefined, what);
+      }
+    }
+  }
 });
 
 test("a bucket of a session keeps its schema and its type", async () => {
@@ -48,8 +80,8 @@ test("a bucket of a session keeps its schema and its type", async () => {
   await users.put("ada", {});
   const name: string | undefined = (await users.get("ada")).value?.name;
   assert.equal(name, "Ada");
-  // @ts-expect-error The name is a text.
-  await assert.rejects(users.put("ada", { name: 1 }), /the schema of users refuses/);
+  false satisfies { name: number } extends Parameters<typeof users.put>[1] ? true : false;
+  await assert.rejects(users.put("ada", { name: 1 } as never), /the schema of users refuses/);
 });
 
 test("fresh reads and writes of a session take the direct path, and its token has what they were answered", async () => {

@@ -32,16 +32,21 @@ function written(...words: Parameters<typeof write>) {
   return { ...outcome, seen: outcome.seen };
 }
 
-/** Makes a write that only n1 gets. */
-function writtenAlone(cluster: SimCluster, op: Op, more: Partial<WriteRequest> = {}): Seen {
+/** Loses all writes and repairs between nodes while `work` runs. */
+function withoutMerges<Result>(cluster: SimCluster, work: () => Result): Result {
   const { network } = cluster;
   const { depart } = network;
   const isKept = (frame: Uint8Array) => !["merge", "relay"].includes(messageIn({ frame }).message.kind);
   network.depart = (from, to, frames) => depart.call(network, from, to, frames.filter(isKept));
-  const { seen } = written(cluster, "n1", op, EMPTY_CONTEXT, more);
+  const result = work();
   cluster.run(1500);
   network.depart = depart;
-  return seen;
+  return result;
+}
+
+/** Makes a write that only n1 gets. */
+function writtenAlone(cluster: SimCluster, op: Op, more: Partial<WriteRequest> = {}): Seen {
+  return withoutMerges(cluster, () => written(cluster, "n1", op, EMPTY_CONTEXT, more).seen);
 }
 
 function read(cluster: SimCluster, at: string, seen: Seen | undefined, bucket = "b", level: Level = "ONE") {
@@ -159,4 +164,17 @@ test("a session's put leaves the siblings that it has seen, unless it names thei
   const first = written(cluster, "n1", putOf("a"), EMPTY_CONTEXT, { bucket: "siblings" });
   const second = written(cluster, "n2", putOf("b"), first.seen, { bucket: "siblings" });
   assert.equal(said(read(cluster, "n3", second.seen, "siblings")), "a,b");
+});
+
+test("the owner that makes a change gets what the session has seen, even if its repair is lost", () => {
+  const cluster = clusterOf({ nodes: 4 });
+  const owners = askedIn(read(cluster, "n1", undefined, "counter", "ALL"));
+  const outsider = cluster.ids.find((id) => !owners.includes(id)) as string;
+  const [nearest] = askedIn(read(cluster, outsider, undefined, "counter"));
+  const farther = owners.find((id) => id !== nearest) as string;
+  const add = (at: string, seen: Seen) => written(cluster, at, { kind: "add", by: 1 }, seen, { bucket: "counter" });
+  add(farther, EMPTY_CONTEXT);
+  cluster.run(100);
+  const { view } = withoutMerges(cluster, () => add(outsider, add(farther, EMPTY_CONTEXT).seen));
+  assert.equal(view && said({ ok: true, view }), '{"value":3}');
 });

@@ -30,11 +30,10 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     "setBit(filter.bits, hash % FILTER_BITS);",
     "",
   ),
-  mutant(
-    "write-without-state",
-    "the owner that makes a session's change is not given what the session has seen",
-    SESSIONS,
-    "follows: isKnown ? found : undefined",
-    "follows: undefined",
-  ),
+  {
+    name: "session-write-without-state",
+    defect: "the owner that makes a session's change is not given what the session has seen",
+    edits: [{ file: SESSIONS, find: "follows: isKnown ? found : undefined", replace: "follows: undefined" }],
+    killedBy: ["core/coordinator/sessions.test", "even if its repair is lost"],
+  },
 ];
