@@ -37,6 +37,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "put and get at each consistency level, beside plain node:http",
       load: () => import("./requests/consistency-levels.js"),
     },
+    sessions: {
+      purpose: "stale reads, rate and p99 in sessions, beside ONE and QUORUM, in one datacenter and in two",
+      load: () => import("./sessions/sessions.js"),
+    },
     client: {
       purpose: "what a request costs through MurmurClient, over HTTP and in frames",
       load: () => import("./requests/client-frames.js"),

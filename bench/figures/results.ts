@@ -11,6 +11,7 @@ export const PUBLISHED = {
   size: "--stores release,cassandra --from 1000000",
   agreed: "--rows cas-new,put-sustained",
   transactions: "--rows create-10,shared-2/16,shared-10/16",
+  sessions: "",
   redis: "",
   dynamodb: "",
   soak: "--minutes 9 --rate 450",
@@ -50,4 +51,16 @@ export function resultsIn(folder: string): Results {
   });
   if (objections.length > 0) throw new Unfit(objections.join("\n"));
   return Object.fromEntries(entries) as Results;
+}
+
+/** For a block that is renewed alone: a result is read when it is used, and may be of any committed build. */
+export function singleResultsIn(folder: string): Results {
+  const resultOf = (name: Name) => {
+    const result = savedResult(folder, name);
+    const objection = objectionTo(result, undefined);
+    if (objection !== undefined) throw new Unfit(`${name}: ${objection}`);
+    return result;
+  };
+  const getters = NAMES.map((name) => [name, { get: () => resultOf(name) }]);
+  return Object.defineProperties({} as Results, Object.fromEntries(getters));
 }

@@ -36,26 +36,27 @@ const FOOTPRINT = {
   "memory MiB": "memory of a node, MiB",
 };
 
-/** By page: the texts that stand between `<!-- NAME -->` and `<!-- end -->`, by name. */
-export function blocksOf(results: Results): Record<string, Record<string, string>> {
-  const { tail, peers, size, agreed, transactions, redis, dynamodb, soak } = results;
-  return {
-    "README.md": { tail: headlineTail(tail), size: headlineSize(size) },
-    "docs/speed.md": {
-      machine: machineText(tail),
-      tail: tailTable(tail) + methodOf(tail),
-      peers: comparison(CASSANDRA, ratesOf(peers, CASSANDRA)) + methodOf(peers),
-      stall: stallTable(peers),
-      size: `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${sideBySide(footprintOf(size))}${methodOf(size)}`,
-      agreed:
-        comparison("etcd", [...ratesOf(agreed, "etcd"), ...ratesOf(transactions, "etcd")]) +
-        methodOf(agreed, transactions),
-      redis: comparison("Redis", redisRates(redis)) + methodOf(redis),
-      dynamodb: ownTable(dynamodb) + methodOf(dynamodb),
-      soak: ownTable(soak) + methodOf(soak),
-    },
-  };
-}
+type Block = (results: Results) => string;
+
+/** By page: what makes the texts that stand between `<!-- NAME -->` and `<!-- end -->`, by name. */
+export const BLOCKS: Readonly<Record<string, Readonly<Record<string, Block>>>> = {
+  "README.md": { tail: ({ tail }) => headlineTail(tail), size: ({ size }) => headlineSize(size) },
+  "docs/speed.md": {
+    machine: ({ tail }) => machineText(tail),
+    tail: ({ tail }) => tailTable(tail) + methodOf(tail),
+    sessions: ({ sessions }) => sessionsTable(sessions) + methodOf(sessions),
+    peers: ({ peers }) => comparison(CASSANDRA, ratesOf(peers, CASSANDRA)) + methodOf(peers),
+    stall: ({ peers }) => stallTable(peers),
+    size: ({ size }) =>
+      `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${sideBySide(footprintOf(size))}${methodOf(size)}`,
+    agreed: ({ agreed, transactions }) =>
+      comparison("etcd", [...ratesOf(agreed, "etcd"), ...ratesOf(transactions, "etcd")]) +
+      methodOf(agreed, transactions),
+    redis: ({ redis }) => comparison("Redis", redisRates(redis)) + methodOf(redis),
+    dynamodb: ({ dynamodb }) => ownTable(dynamodb) + methodOf(dynamodb),
+    soak: ({ soak }) => ownTable(soak) + methodOf(soak),
+  },
+};
 
 /** One load at MurmurDB and at a peer. */
 interface Rates {
@@ -137,6 +138,16 @@ function stallTable(peers: Saved): string {
     return [store.replace(THIS_BUILD.name, OURS), ...PERCENTILES.map((name) => row[name])];
   });
   return tableOf(["", ...PERCENTILES], rows);
+}
+
+function sessionsTable({ rows }: Saved): string {
+  const cells = rows.map(({ datacenters, load, level, ...row }) => {
+    const { median, least, most } = (row["of ONE"] ?? {}) as Partial<Spread>;
+    const labels = level === "ONE" ? [datacenters, load] : ["", ""];
+    return [...labels, level, row["calls/s"], median, least, most, row["p99 ms"], row["stale reads, %"]];
+  });
+  const heads = ["datacenters", "load", "level", "per second", "of ONE", "least", "most", "p99 ms", "stale reads, %"];
+  return tableOf(heads, cells);
 }
 
 /** The first table of a bench as it is, with the medians alone. */
