@@ -10,7 +10,7 @@ import { eventually } from "../eventually.js";
 import { startOneNode } from "../one-node.js";
 import { FakeNode, MAIN, start, temporaryFolder } from "./harness.js";
 
-const [CTRL_C, CTRL_D, UP] = ["\u0003", "\u0004", "\u001b[A"];
+const [CTRL_C, CTRL_D, CTRL_G, CTRL_R, UP] = ["\u0003", "\u0004", "\u0007", "\u0012", "\u001b[A"];
 const hasScript = String(spawnSync("script", ["--version"]).stdout).includes("util-linux");
 
 test("piped lines share a connection, go on after an error, and end with the code of the first", async (context) => {
@@ -31,6 +31,20 @@ test("piped lines share a connection, go on after an error, and end with the cod
   assert.deepEqual([node.last.query.get("r"), node.last.query.get("hedge")], ["ONE", "p95"]);
 });
 
+test("no line of a value runs as a command, also if the value is refused or has no end", async (context) => {
+  const node = await FakeNode.start();
+  context.after(() => node.stop());
+  node.buckets = [];
+  const shell = start(["shell", "--node", node.url]);
+  const json = '{\n  "name": "Ada",\n\n  "tags": ["tea"]\n}';
+  const refused = "put a;k 'one\ndelete users ada\n'";
+  shell.process.stdin?.end(`put users ada ${json}\n${refused}\nget users \\\r\n ada\nput a k {\ndelete users ada\n`);
+  const { code, stdout, stderr } = await shell.ended;
+  assert.deepEqual([code, stdout, [...node.keys.keys()]], [2, `${json}\n`, ["users/ada"]], stderr);
+  assert.deepEqual(stderr.match(/^line \d+/gm), ["line 6", "line 11"]);
+  assert.match(stderr, /has not run: a \{ is not closed/);
+});
+
 test("a session lasts until it is switched off, and commands outside it say so", async (context) => {
   const node = await startOneNode("");
   context.after(() => node.stop());
@@ -46,7 +60,9 @@ test("a session lasts until it is switched off, and commands outside it say so",
   assert.deepEqual(readdirSync(folder), []);
 });
 
-test("in a terminal, Ctrl-C and Ctrl-D end a command and not the shell", { skip: !hasScript }, async (context) => {
+test("in a terminal, lines are edited, searched and pasted, and Ctrl-C ends only a command", {
+  skip: !hasScript,
+}, async (context) => {
   const node = await FakeNode.start();
   context.after(() => node.stop());
   node.buckets = [{ bucket: "users", type: "register" }];
@@ -80,10 +96,22 @@ test("in a terminal, Ctrl-C and Ctrl-D end a command and not the shell", { skip:
   await type(`abandoned${CTRL_C}`, /\^C.*\]> /s);
   await type("get users ada\r", /Lovelace.* ms\).*\]> /s);
   await type(`${UP}\r`, /Lovelace.* ms\).*\]> /s);
+  await type(`${CTRL_R}users`, /\(search\) users: get users ada/);
+  await type(CTRL_R, /\(search\) users: get users hung/);
+  await type("x", /\(not found\) usersx: /);
+  await type(CTRL_G, /\[ONE\]> /);
+  await type(`${CTRL_R}get\r`, /Lovelace.* ms\).*\]> /s);
+  await type("put users pasted {\r", /\.\.\. /);
+  await type('\t"a": 1\r}\r', /stored 11 bytes of application\/json.*\]> /s);
+  await type(`${UP}\r`, /Lovelace.* ms\).*\]> /s);
+  await type(`put users dropped [\r1,\r${CTRL_C}`, /\^C.*\]> /s);
+  await type("put users text\rdelete users ada\r", /end it with Ctrl-D/);
+  await type(CTRL_D, /pasted lines is dropped.*\]> /s);
+  assert.deepEqual([...node.keys.keys()], ["users/ada", "users/pasted", "users/text"]);
   terminal.stdin.write(CTRL_D);
   assert.deepEqual(await once(terminal, "exit"), [0, null]);
   assert.equal(
     readFileSync(history, "utf8"),
-    "consistency ONE\nput users ada\nget users hung --timeout 1h\nget users ada\n",
+    "consistency ONE\nput users ada\nget users hung --timeout 1h\nget users ada\nput users text\n",
   );
 });

@@ -1,5 +1,6 @@
 /**
- * Where the lines of a shell come from: a terminal with a line editor, or a pipe.
+ * Where the lines of a shell come from: a terminal with a line editor, or a pipe. A line whose command is unfinished is
+ * joined with the following ones, so that no line of a value runs as a command.
  */
 import { isUtf8 } from "node:buffer";
 import { type AsyncCompleter, type CompleterResult, createInterface, type Interface } from "node:readline";
@@ -7,11 +8,17 @@ import type { ReadStream } from "node:tty";
 import { invocation } from "../invocation.js";
 import { say } from "../output/terminal.js";
 import { HISTORY_LINES_MAX, type History } from "./history.js";
+import { addHistorySearch } from "./history-search.js";
+import { isUnfinished } from "./words.js";
+
+const FURTHER_PROMPT = "... ";
 
 export interface Line {
   readonly text: string;
   /** If it is not, different keys may have become the same text. */
   readonly isUtf8: boolean;
+  /** The number of the piped line with which the command begins. */
+  readonly number?: number;
 }
 
 export interface Lines {
@@ -25,12 +32,20 @@ export function pipedLines(): Lines {
   // Latin-1 keeps each byte as it is.
   const reader = createInterface({ input: stdin.setEncoding("latin1"), crlfDelay: Number.POSITIVE_INFINITY });
   const lines = reader[Symbol.asyncIterator]();
+  let count = 0;
   return {
     next: async () => {
-      const { done, value } = await lines.next();
-      if (done) return undefined;
-      const bytes = Buffer.from(value, "latin1");
-      return { text: bytes.toString().replace(/^\ufeff/, ""), isUtf8: isUtf8(bytes) };
+      const number = count + 1;
+      let command: Line | undefined;
+      while (command === undefined || isUnfinished(command.text)) {
+        const { done, value } = await lines.next();
+        if (done) break;
+        count++;
+        const bytes = Buffer.from(value, "latin1");
+        const text = command === undefined ? bytes.toString().replace(/^\ufeff/, "") : `${command.text}\n${bytes}`;
+        command = { text, isUtf8: isUtf8(bytes) && command?.isUtf8 !== false, number };
+      }
+      return command;
     },
     close: () => {
       reader.close();
@@ -45,6 +60,11 @@ export class TypedLines implements Lines {
   private readonly editor: Interface;
   /** Lines that are entered and have not run. There are several after a paste. */
   private readonly entered: string[] = [];
+  /** The lines so far of a command that is unfinished. */
+  private begun: string | undefined;
+  /** The editor's history, the newest line first. */
+  private recent: string[];
+  private prompt = "";
   private isClosed = false;
   private wake: (() => void) | undefined;
 
@@ -55,22 +75,27 @@ export class TypedLines implements Lines {
     const completer: AsyncCompleter = async (line, done) => {
       const nothing: CompleterResult = [[], line];
       const before = this.editor.line;
-      const result = await complete(line).catch(() => nothing);
+      const result = this.begun === undefined ? await complete(line).catch(() => nothing) : nothing;
       // Keys that came together with Tab may have changed or entered the line.
       if (this.wake !== undefined) done(null, this.editor.line === before ? result : nothing);
     };
+    this.recent = history.read();
     this.editor = createInterface({
       input: this.terminal,
       output: invocation().stderr,
-      history: history.read(),
+      history: this.recent,
       historySize: HISTORY_LINES_MAX,
       completer,
     });
-    this.editor.on("line", (line) => {
-      this.entered.push(line);
-      this.wake?.();
+    // A dumb terminal would not show the line that was found.
+    if (this.editor.terminal && invocation().env.TERM !== "dumb")
+      addHistorySearch(this.editor, this.terminal, () => this.recent);
+    this.editor.on("history", (recent) => {
+      this.recent = recent;
     });
+    this.editor.on("line", (line) => this.onLine(line));
     this.editor.on("close", () => {
+      if (this.begun !== undefined) this.entered.push(this.begun);
       this.isClosed = true;
       this.wake?.();
     });
@@ -82,8 +107,8 @@ export class TypedLines implements Lines {
   async next(prompt: string): Promise<Line | undefined> {
     if (this.entered.length === 0 && !this.isClosed) {
       this.terminal.setRawMode(this.editor.terminal);
-      this.editor.setPrompt(prompt);
-      this.editor.prompt(true);
+      this.prompt = prompt;
+      this.showPrompt();
       await new Promise<void>((resolve) => {
         this.wake = resolve;
       });
@@ -97,17 +122,34 @@ export class TypedLines implements Lines {
       say("");
       return undefined;
     }
-    this.history.add(text);
+    if (!text.includes("\n") && !isUnfinished(text)) this.history.add(text);
     return { text, isUtf8: !text.includes("\ufffd") };
   }
 
   /** Forgets the rest of a paste, as a terminal forgets at Ctrl-C what was typed ahead. */
   forgetEntered(): void {
+    if (this.entered.length > 0 || this.begun !== undefined) say("the rest of the pasted lines is dropped");
     this.entered.length = 0;
+    this.begun = undefined;
   }
 
   close(): void {
     if (!this.isClosed) this.editor.close();
+  }
+
+  private onLine(line: string): void {
+    const text = this.begun === undefined ? line : `${this.begun}\n${line}`;
+    this.begun = isUnfinished(text) ? text : undefined;
+    // A part of a command must not come back from the history, and run alone.
+    if ((this.begun !== undefined || text !== line) && this.recent[0] === line) this.recent.shift();
+    if (this.begun !== undefined) return this.showPrompt();
+    this.entered.push(text);
+    this.wake?.();
+  }
+
+  private showPrompt(): void {
+    this.editor.setPrompt(this.begun === undefined ? this.prompt : FURTHER_PROMPT);
+    this.editor.prompt(true);
   }
 
   private release(): void {
@@ -128,9 +170,10 @@ export class TypedLines implements Lines {
 
   private abandonLine(): void {
     this.editor.write(null, { ctrl: true, name: "e" });
-    say(this.editor.line === "" ? "^C (exit or Ctrl-D leaves the shell)" : "^C");
+    say(this.editor.line === "" && this.begun === undefined ? "^C (exit or Ctrl-D leaves the shell)" : "^C");
     // Ctrl-U would do this too, but not with TERM=dumb, and it would draw over the rows of a long line.
     Object.assign(this.editor, { line: "", cursor: 0, prevRows: 0, historyIndex: -1 });
-    this.editor.prompt();
+    this.begun = undefined;
+    this.showPrompt();
   }
 }

@@ -42,7 +42,7 @@ async function runCommand({ words, settings }: RunRequest): Promise<RunResult> {
   const elapsedMs = startedMs === undefined ? undefined : performance.now() - startedMs;
   terminal?.destroy();
   await Promise.all([stdout, stderr].map((stream) => new Promise((resolve) => stream.write("", resolve))));
-  return { exitCode, elapsedMs };
+  return { exitCode, elapsedMs, hasReadTerminal: terminal !== undefined };
 }
 
 function report(result: RunResult): void {

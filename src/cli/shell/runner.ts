@@ -20,6 +20,7 @@ export interface RunResult {
   readonly elapsedMs?: number | undefined;
   /** The process has ended before the command did. */
   readonly isInterrupted?: boolean;
+  readonly hasReadTerminal?: boolean;
   /** Nothing can be written to stdout any more. */
   readonly isOutputLost?: boolean;
 }

@@ -11,7 +11,7 @@ import { presentedToken } from "../connection/token.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { figure, paint, print, say, sayFailure, shown } from "../output/terminal.js";
-import { bucketsOf, complete } from "./completion.js";
+import { complete, reportsOf } from "./completion.js";
 import { SHELL_HELP } from "./help.js";
 import { History } from "./history.js";
 import { type Line, type Lines, pipedLines, TypedLines } from "./lines.js";
@@ -34,7 +34,7 @@ export async function shell(program: Command, settings: Settings): Promise<numbe
 function openTerminal(program: Command, cluster: Cluster, token: string | undefined): Lines {
   say("help lists the commands, Tab completes them, and Ctrl-D leaves the shell");
   const history = new History(invocation().env.MURMUR_HISTORY ?? join(homedir(), ".murmur_history"), token);
-  return new TypedLines(history, (line) => complete(program, () => bucketsOf(cluster), line));
+  return new TypedLines(history, (line) => complete(program, () => reportsOf(cluster), line));
 }
 
 class Shell {
@@ -54,14 +54,14 @@ class Shell {
     const onSignal = (signal: NodeJS.Signals) => this.onSignal(signal);
     for (const signal of SIGNALS) process.on(signal, onSignal);
     try {
-      for (let number = 1; !this.isOver; number++) {
+      while (!this.isOver) {
         await this.runner.start();
         const modes = [this.settings.consistency, this.settings.session && "session"].filter(Boolean);
         const line = await this.lines.next(`${this.clusterName} [${modes.join(", ") || "default"}]> `);
         if (line === undefined || this.isOver) break;
         const exitCode = await this.runLine(line).catch(reportFailure);
         if (exitCode === EXIT.ok || this.lines instanceof TypedLines) continue;
-        say(`line ${number} ended with exit code ${exitCode}`);
+        say(`line ${line.number} ended with exit code ${exitCode}`);
         this.exitCode ||= exitCode;
       }
       return this.exitCode;
@@ -124,6 +124,8 @@ class Shell {
   private async runCommand(words: readonly string[]): Promise<number> {
     const result = await this.runner.run({ words, settings: this.settings });
     if (result.isOutputLost) this.isOver = true;
+    // What was pasted behind such a command was meant as its value or its answer.
+    if (result.hasReadTerminal && this.lines instanceof TypedLines) this.lines.forgetEntered();
     if (result.isInterrupted) say("\ninterrupted; a write that was already sent may still be applied");
     if (result.elapsedMs !== undefined) say(paint("dim", `(${figure(result.elapsedMs)} ms)`, invocation().stderr));
     return result.exitCode;
