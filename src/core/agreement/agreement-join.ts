@@ -39,6 +39,7 @@ import {
   positionAfter,
   readOwnRecord,
 } from "../replica/rows.js";
+import { isSameStage, type Topology } from "../ring/topology.js";
 import type { AgreementRecord, AskRecords, RecordsReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 
@@ -93,10 +94,12 @@ export class AgreementJoin {
     this.olderIncarnation = record === undefined ? NO_INCARNATION : new Reader(record).u64();
   }
 
-  /** What peers have told counts only for the step of the topology in which they did. */
-  startOver(): void {
-    this.synced.clear();
-    this.ready.clear();
+  /** What peers have told counts only for the owners and the phase in which they did. */
+  follow(previous: Topology): void {
+    if (!isSameStage(previous, this.parts.ring.topology)) {
+      this.synced.clear();
+      this.ready.clear();
+    }
     // At once: a node that has just become an owner is asked to accept from now on.
     this.stepNow();
   }

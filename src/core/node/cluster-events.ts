@@ -38,7 +38,7 @@ export function onTopology(
 }
 
 /** Tells the parts that the topology has gone on to a later step. */
-export function onStep({ background, agreement }: NodeParts): void {
-  agreement.join.startOver();
+export function onStep({ background, agreement }: NodeParts, previous: Topology): void {
+  agreement.join.follow(previous);
   background.moves.wake();
 }

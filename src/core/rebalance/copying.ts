@@ -45,9 +45,10 @@ export function partitionsToCopy(ring: Ring): PartitionSet {
   );
 }
 
-/** The copying of one step, in one incarnation of the store. */
+/** The copying of one change, in one incarnation of the store. */
 export class Copying {
-  private readonly step: number;
+  /** The step at which the present meeting began. A later step ends the meeting, but what it has achieved stays. */
+  private step = 0;
   private readonly wanted: PartitionSet;
   /** The other old owners, with the next to be met first. */
   private readonly sources: NodeId[];
@@ -66,7 +67,6 @@ export class Copying {
     private readonly onPulled: (bytes: number) => void,
   ) {
     const { ring, random } = parts;
-    this.step = ring.step;
     this.wanted = partitionsToCopy(ring);
     this.syncedPeers = this.wanted.byPlacement.map(() => new Map());
     const owners = new Set(
@@ -85,6 +85,7 @@ export class Copying {
   /** Meets one old owner, if any is needed. `onDone` says whether it is worth going on at once. */
   next(onDone: (goesOn: boolean) => void): void {
     const { ring, readiness, isAlive } = this.parts;
+    this.step = ring.step;
     const missing = this.wanted.all.filter(([placement, partition]) => !readiness.hasCopied(placement, partition));
     // An owner that stays may be all the old owners that it needs.
     for (const [placement, partition] of missing) this.check(placement, partition);
@@ -106,15 +107,15 @@ export class Copying {
   }
 
   /**
-   * Whether to sync a partition with a source. The first session takes all that the source owns, and later ones only
-   * what is still missing.
+   * Whether to sync a partition with a source. Until a session is complete, it takes all that the source has not vouched
+   * for. Later ones take only what is still missing.
    */
   private needs(source: NodeId, placement: number, partition: number): boolean {
     const { ring, readiness } = this.parts;
     if (!this.wanted.byPlacement[placement]?.has(partition)) return false;
     if (!ring.readOwnersOf(placement, partition).includes(source)) return false;
-    if (!this.tried.has(source)) return true;
-    return !readiness.hasCopied(placement, partition) && !this.syncedPeersIn(placement, partition).ready.has(source);
+    if (this.syncedPeersIn(placement, partition).ready.has(source)) return false;
+    return !this.tried.has(source) || !readiness.hasCopied(placement, partition);
   }
 
   private copyFrom(source: NodeId, onEnd: (end: SessionEnd | "flawed") => void): void {

@@ -31,9 +31,8 @@ export function isStored(storage: Storage, partitions: number, [placement, parti
   );
 }
 
-/** The hand-over of one step. */
+/** The hand-over of one phase. */
 export class HandOver {
-  private readonly step: number;
   /** The partitions that are not deleted yet, by placement. */
   private readonly left: Set<number>[];
 
@@ -44,7 +43,6 @@ export class HandOver {
     /** Whether the node has stopped or gone on to another step, in which it may own the partitions again. */
     private readonly isOver: () => boolean,
   ) {
-    this.step = parts.ring.step;
     this.left = partitions.byPlacement.map((numbers) => new Set(numbers));
   }
 
@@ -64,7 +62,7 @@ export class HandOver {
     );
     const synced: Partition[] = [];
     const onSynced = (placement: number, partition: number) => void synced.push([placement, partition]);
-    const move: Move = { kind: "hand-over", step: this.step, partitions, onSynced, onPulled() {} };
+    const move: Move = { kind: "hand-over", step: ring.step, partitions, onSynced, onPulled() {} };
     antiEntropy.run({ peer, isCheck: false, bucket: undefined, move }, () => {
       const before = this.partitionsLeft;
       this.drop.begin({

@@ -1,7 +1,7 @@
 /**
  * Moves: this replica's part in changes of the layout, and the `Progress` that it tells the cluster log.
  *
- * At each step of the topology it scans what is stored. Then it copies what it gains (copying.ts), hands over what it
+ * In each phase of a change it scans what is stored. Then it copies what it gains (copying.ts), hands over what it
  * has lost (hand-over.ts), and reroutes hints (hint-rerouting.ts), one piece of work at a time. All of that follows
  * from the topology and the store, so it goes on after a restart. In a cluster whose layout has never changed, nothing
  * runs here.
@@ -16,7 +16,7 @@ import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
 import { ownersIn } from "../ring/layout.js";
 import type { PartitionSet } from "../ring/ring.js";
-import { FIRST_STEP, type Progress } from "../ring/topology.js";
+import { FIRST_STEP, isSameStage, type Progress, type Topology } from "../ring/topology.js";
 import { Copying, type CopyingParts, partitionsToCopy } from "./copying.js";
 import { HandOver, type HandOverParts, isStored } from "./hand-over.js";
 import { isOutside, type ReroutingParts, rerouteHints } from "./hint-rerouting.js";
@@ -32,9 +32,11 @@ type MovesParts = CopyingParts &
     readonly isConfirmed: () => boolean;
   };
 
-/** The work of one step, in one incarnation of the store. */
+/** The work of one phase, in one incarnation of the store. */
 interface Work {
-  readonly step: number;
+  /** The latest step at which the writes of all earlier ones were durable. */
+  step: number;
+  readonly topology: Topology;
   readonly actor: Actor;
   readonly old: PartitionSet;
   readonly toCopy: PartitionSet;
@@ -85,6 +87,7 @@ export class Moves {
   wake(): void {
     const { ring, readiness } = this.parts;
     if (ring.step === FIRST_STEP) return;
+    if (this.work !== undefined && !isSameStage(this.work.topology, ring.topology)) this.work = undefined;
     // At once, so that the first write of the change counts here.
     if (ring.topology.new !== undefined && !readiness.isEmptied && this.staleNow().all.length === 0)
       readiness.markEmptied();
@@ -131,6 +134,11 @@ export class Moves {
     return this.isRunning && step === this.parts.ring.step && actor === this.parts.hybridClock.actor;
   }
 
+  /** Whether the running piece of work is of an earlier step or incarnation, and has to end. */
+  private get isOvertaken(): boolean {
+    return this.work === undefined || !this.isPresent(this.work);
+  }
+
   private tickAfter(delayMs: number): void {
     if (!this.isRunning || this.isBusy) return;
     this.cancelTick?.();
@@ -144,7 +152,7 @@ export class Moves {
     this.isBusy = true;
     task((goesOn) => {
       this.isBusy = false;
-      const isAtOnce = goesOn || (this.work !== undefined && !this.isPresent(this.work));
+      const isAtOnce = goesOn || this.isOvertaken;
       this.tickAfter(isAtOnce ? 0 : jitter(random, this.pauses * limits.syncRetryMs, RETRY_SPREAD));
       this.pauses = isAtOnce ? 1 : Math.min(2 * this.pauses, PAUSES_MAX);
     });
@@ -192,16 +200,18 @@ export class Moves {
 
   /**
    * Finds the work of the present step in the store. The scan begins when all writes of earlier steps are durable, and
-   * so can be found and copied.
+   * so can be found and copied. Within a phase the work goes on, or a change would never end while buckets are created.
    */
   private scanStore(onDone: () => void): void {
     const { ring, storage, hybridClock } = this.parts;
     const { step } = ring;
     const { actor } = hybridClock;
-    this.work = undefined;
+    if (this.work?.actor !== actor) this.work = undefined;
     storage.commit([], () =>
       this.scanPromises(ALL_AGREEMENTS.from, () => {
-        if (this.isPresent({ step, actor })) this.work = this.workNow();
+        if (!this.isPresent({ step, actor })) return onDone();
+        this.work ??= this.workNow();
+        this.work.step = step;
         onDone();
       }),
     );
@@ -230,11 +240,11 @@ export class Moves {
       this.copiedBytes += bytes;
     };
     const lost = this.storedWhere((placement, partition) => !ring.ownersOf(placement, partition).includes(ring.self));
-    const { actor } = hybridClock;
-    const isOver = () => !this.isPresent({ step, actor });
+    const isOver = () => this.isOvertaken;
     return {
       step,
-      actor,
+      topology: ring.topology,
+      actor: hybridClock.actor,
       old: partitionsWhere(ring, (placement, partition) => ownersIn(old, placement, partition).includes(ring.self)),
       toCopy: partitionsToCopy(ring),
       stale: new HandOver(parts, this.drop, this.staleNow(), isOver),

@@ -24,7 +24,7 @@ import type { Actor } from "../crdt/stamp.js";
 import type { Cancel, NodeId, Storage, World, Write } from "../ports.js";
 import { ownersIn } from "../ring/layout.js";
 import type { Ring } from "../ring/ring.js";
-import { layoutForReads, PHASES, type Topology } from "../ring/topology.js";
+import { isSameStage, layoutForReads, PHASES, type Topology } from "../ring/topology.js";
 import { type EmptyDisk, READINESS_KEY } from "./empty-disk.js";
 import { readBitmaps, writeBitmaps } from "./lost-data.js";
 import { ownRecord, partitionOfRow, placementOfRow, readOwnRecord } from "./rows.js";
@@ -175,8 +175,8 @@ export class Readiness {
   /** The ring has gone on from `previous` to another topology. */
   follow(previous: Topology): void {
     this.adapt(previous);
-    // Syncs count only for the step in which they were made.
-    if (previous.step !== this.owners.topology.step) for (const progress of this.progress) progress.clear();
+    // Syncs count only for the owners and the phase in which they were made.
+    if (!isSameStage(previous, this.owners.topology)) for (const progress of this.progress) progress.clear();
     this.recount();
     this.grantLoneOwners();
     this.schedulePersist(0);

@@ -88,6 +88,11 @@ export function canBeCancelled({ phase }: Topology): boolean {
   return phase !== "stable" && PHASES[phase].reads === "old";
 }
 
+/** Whether two topologies have the same owners in the same phase. Buckets, feeds and indexes raise only the step. */
+export function isSameStage(a: Topology, b: Topology): boolean {
+  return a.phase === b.phase && a.old.version === b.old.version && a.new?.version === b.new?.version;
+}
+
 /** The topology of a cluster whose layout has never changed. */
 export function firstTopology(layout: Layout): Topology {
   return { step: layout.version, phase: "stable", old: layout, new: undefined, aboveUs: 0, stores: {}, leaving: [] };
