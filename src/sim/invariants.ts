@@ -6,6 +6,7 @@
 import { DEFAULT_LIMITS } from "../core/config/limits.js";
 import { latticesOf } from "../core/node/buckets.js";
 import { type NodeId, type Row, StorageDamage } from "../core/ports.js";
+import { PEERS_PER_INTERVAL } from "../core/repair/rotation.js";
 import { ALL_ROWS, bucketOfRow, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
 import { publicNameOf } from "../core/ring/generations.js";
 import { type Layout, ownersIn } from "../core/ring/layout.js";
@@ -190,6 +191,8 @@ export function mayDropHints({ config: { limits }, clock }: SimCluster, clocksOf
  */
 const CONVERGE_MS = 10_000;
 const ROUNDS = 2;
+/** The longest time between two ticks of anti-entropy. Among many peers, a round takes several. */
+const SYNC_TICK_MS = 1.2 * DEFAULT_LIMITS.syncIntervalMs;
 /**
  * How many commits of a slow disk to wait for: damaged rows are repaired one after the other, and hints for them are
  * delivered after that.
@@ -215,7 +218,9 @@ export function convergeMsMax({
   distanceMs,
   commitMs,
 }: Pick<Shape, "nodes" | "distanceMs" | "commitMs">): number {
-  return CONVERGE_MS + COMMITS * commitMs + ROUNDS * (nodes - 1) * EXCHANGES_WITH_A_PEER * 2 * distanceMs;
+  const furtherTicks = Math.max(0, Math.ceil((nodes - 1) / PEERS_PER_INTERVAL) - 1);
+  const roundMs = furtherTicks * SYNC_TICK_MS + (nodes - 1) * EXCHANGES_WITH_A_PEER * 2 * distanceMs;
+  return CONVERGE_MS + COMMITS * commitMs + ROUNDS * roundMs;
 }
 
 /**

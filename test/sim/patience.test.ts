@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { convergeMsMax, forgetTimesMax } from "../../src/sim/invariants.js";
 
-test("a cluster in one datacenter has ten seconds, whatever its size", () => {
+test("a cluster in one datacenter has ten seconds, and more for each further eight peers that take turns", () => {
   assert.equal(convergeMsMax({ nodes: 3, distanceMs: 0, commitMs: 0 }), 10_000);
-  assert.equal(convergeMsMax({ nodes: 25, distanceMs: 0, commitMs: 0 }), 10_000);
+  assert.equal(convergeMsMax({ nodes: 9, distanceMs: 0, commitMs: 0 }), 10_000);
+  assert.equal(convergeMsMax({ nodes: 25, distanceMs: 0, commitMs: 0 }), 19_600);
   assert.equal(forgetTimesMax({ distanceMs: 0, limits: {} }), 1);
 });
 

@@ -336,7 +336,12 @@ export const CORE_LIMITS = {
   hintFlushesPendingMax: limit(64, 1, 10_000, "the most requests that may wait until hints are delivered"),
 
   // Anti-entropy.
-  syncIntervalMs: limit(2 * SECOND_MS, 10, 60 * MINUTE_MS, "how often a node runs anti-entropy with each peer"),
+  syncIntervalMs: limit(
+    2 * SECOND_MS,
+    10,
+    60 * MINUTE_MS,
+    "how often a node runs anti-entropy with its next eight peers",
+  ),
   syncBlockRowsMax: limit(
     32,
     8,

@@ -1,9 +1,9 @@
 /**
  * Anti-entropy: the background sync between the owners of the same partitions (Dynamo 4.7).
  *
- * Every `syncIntervalMs`, and at once when a peer comes back, a node compares its rows with each peer that shares
- * partitions with it. So a node that was down, or lost its disk, catches up even on keys that no client reads, and a
- * rebuilding node becomes ready.
+ * Every `syncIntervalMs` a node compares its rows with the next few peers that share partitions with it (rotation.ts),
+ * and at once with a peer that comes back. So a node that was down, or lost its disk, catches up even on keys that no
+ * client reads. A rebuilding node compares with all peers each time, and so becomes ready.
  *
  * Comparing is cheap and always allowed. Rows move between two nodes at a time: a node that already exchanges rows
  * replies `busy` to the others, and they try again soon. So a node that was down gets each row once, not from every
@@ -19,8 +19,9 @@ import { type SessionEnd, type SessionOrder, type SessionReport, SyncSession } f
 import { BlockAnswers } from "./exchange-answers.js";
 import { answerFetch } from "./fetch-answer.js";
 import { answerRecent } from "./recent-sync.js";
+import { PEERS_PER_INTERVAL, Rotation } from "./rotation.js";
 import { answerSpan } from "./span-answer.js";
-import { digestOfPartitions, isAtSameStep, partitionsIn } from "./sync-scope.js";
+import { isAtSameStep, partitionsIn } from "./sync-scope.js";
 
 const INTERVAL_SPREAD = 0.2;
 const RETRY_SPREAD = 0.8;
@@ -46,6 +47,9 @@ export class AntiEntropy {
   private readonly waiting = new Set<NodeId>();
   /** Peers that were busy; they are tried again soon. */
   private readonly postponed = new Set<NodeId>();
+  /** Peers whose session broke off. They do not wait for their next turn. */
+  private readonly unfinished = new Set<NodeId>();
+  private readonly rotation = new Rotation();
   private readonly orders: QueuedOrder[] = [];
   private running: SyncSession | undefined;
   private exchange: Exchange | undefined;
@@ -66,13 +70,14 @@ export class AntiEntropy {
     private readonly others: readonly NodeId[],
   ) {}
 
-  /** Syncs with all peers, now and at intervals. */
+  /** Syncs with peers, now and at intervals. */
   start(): void {
     this.tick();
   }
 
   private tick(): void {
-    this.wakeAll();
+    if (this.parts.readiness.rebuilding > 0) this.wakeAll();
+    else this.wakeDue();
     const { syncIntervalMs, syncRetryMs } = this.parts.limits;
     const { rebuilding } = this.parts.readiness;
     // A rebuilding node syncs again soon, as its peers may have become ready meanwhile; without progress it waits ever
@@ -96,6 +101,17 @@ export class AntiEntropy {
 
   wakeAll(): void {
     for (const node of shuffled(this.parts.random, this.others)) this.wake(node);
+  }
+
+  /** Peers that share no partition get the turns that are left, and at least one, for the news of disks. */
+  private wakeDue(): void {
+    const { ring, random } = this.parts;
+    const peers = shuffled(random, this.others);
+    const shares = (peer: NodeId) => ring.sharedWith(peer).all.length > 0;
+    const sharing = this.rotation.next(peers.filter(shares), PEERS_PER_INTERVAL);
+    const strangers = peers.filter((peer) => !shares(peer));
+    const due = [...sharing, ...this.rotation.next(strangers, Math.max(1, PEERS_PER_INTERVAL - sharing.length))];
+    for (const peer of peers) if (this.unfinished.delete(peer) || due.includes(peer)) this.wake(peer);
   }
 
   stop(): void {
@@ -143,7 +159,7 @@ export class AntiEntropy {
     const { diskNews, merkle, readiness, ring } = this.parts;
     diskNews.hear(from, request.disk);
     if (!merkle.isBuilt) return NOT_READY;
-    const same = equalBytes(digestOfPartitions(merkle, partitionsIn(ring, from, request.scope)), request.digest);
+    const same = equalBytes(merkle.digestOf(partitionsIn(ring, from, request.scope).byPlacement), request.digest);
     // A peer that begins a new comparison has ended the exchange that it led.
     if (this.exchange?.peer === from && !this.exchange.isOurs) this.exchange = undefined;
     if (!isAtSameStep(ring, request.scope) || this.barriers > 0) return BUSY;
@@ -161,6 +177,7 @@ export class AntiEntropy {
       if (!this.parts.isAlive(peer)) continue;
       return this.begin({ peer, isCheck: false, bucket: undefined, isRoutine: true }, (end) => {
         if (end === "busy") this.retry(peer);
+        if (end === "broken") this.unfinished.add(peer);
       });
     }
   }

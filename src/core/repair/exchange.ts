@@ -48,7 +48,7 @@ import {
 } from "./blocks.js";
 import { CrowdedBlock, type Treatment } from "./crowded-block.js";
 import { isWorthGuessing, RecentSync } from "./recent-sync.js";
-import { digestOfPartitions, scopeOf, usualPartitions } from "./sync-scope.js";
+import { scopeOf, usualPartitions } from "./sync-scope.js";
 import { Transfer } from "./transfer.js";
 
 /**
@@ -162,7 +162,7 @@ export class SyncSession {
 
   start(): void {
     const { diskNews, limits, merkle } = this.parts;
-    const digest = digestOfPartitions(merkle, this.partitions);
+    const digest = merkle.digestOf(this.partitions.byPlacement);
     const disk = diskNews.newsFor(this.order.peer);
     // A scope follows the news in its message. Without news the peer is not connected.
     if (disk === undefined && this.scope !== undefined) return this.end("broken");

@@ -9,7 +9,6 @@
 import { hasBit, NO_BYTES, setBit } from "../../util/bytes.js";
 import type { NodeId } from "../ports.js";
 import { placementsOf } from "../replica/merkle/leaves.js";
-import type { Merkle } from "../replica/merkle/tree.js";
 import { mustBeReady } from "../replica/readiness.js";
 import type { PartitionSet, Ring } from "../ring/ring.js";
 import { FIRST_STEP } from "../ring/topology.js";
@@ -57,8 +56,4 @@ export function isAtSameStep(ring: Ring, scope: SyncScope | undefined): boolean 
 export function partitionsIn(ring: Ring, peer: NodeId, scope: SyncScope | undefined): PartitionSet {
   if (scope === undefined || scope.partitions.length === 0) return ring.sharedWith(peer);
   return partitionsWhere(ring, (placement, partition) => hasBit(scope.partitions[placement] ?? NO_BYTES, partition));
-}
-
-export function digestOfPartitions(merkle: Merkle, { byPlacement }: PartitionSet): Uint8Array {
-  return merkle.digestOf((placement, partition) => byPlacement[placement]?.has(partition) === true);
 }

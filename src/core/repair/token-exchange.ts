@@ -1,8 +1,8 @@
 /**
  * The exchange of access tokens: brings the tables of all nodes (core/replica/token-table.ts) up to date.
  *
- * A node compares its table with a peer when that peer comes up and at each interval of the sync, and sends it to all
- * peers when it changes. While the cluster has no tokens and needs none, nothing is sent.
+ * A node compares its table with a peer when that peer comes up, and with the next few at each interval of the sync.
+ * It sends the table to all peers when it changes. While the cluster has no tokens and needs none, nothing is sent.
  */
 
 import { equalBytes, NO_BYTES } from "../../util/bytes.js";
@@ -12,6 +12,7 @@ import type { Cancel, Clock, NodeId, Random, Transport } from "../ports.js";
 import type { TokenTable } from "../replica/token-table.js";
 import type { SyncTokens, SyncTokensReply } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
+import { PEERS_PER_INTERVAL, Rotation } from "./rotation.js";
 
 const DIGEST_SEED = 0;
 const INTERVAL_SPREAD = 0.2;
@@ -36,6 +37,7 @@ interface TokenExchangeParts {
 export class TokenExchange {
   /** The peers that this process has compared its table with. */
   private readonly compared = new Set<NodeId>();
+  private readonly rotation = new Rotation();
   private readonly startedMs: number;
   private cancelTick: Cancel | undefined;
 
@@ -52,14 +54,15 @@ export class TokenExchange {
     return isNew && !this.others.every((node) => this.compared.has(node));
   }
 
-  /** Compares the table with all peers, now and at intervals. */
+  /** Compares the table with peers, now and at intervals. */
   start(): void {
     this.tick();
   }
 
   private tick(): void {
     const { clock, random, limits } = this.parts;
-    for (const node of this.others) this.compare(node);
+    const due = this.rotation.next(this.others, PEERS_PER_INTERVAL);
+    for (const node of this.others) if (due.includes(node) || !this.compared.has(node)) this.compare(node);
     this.cancelTick = clock.after(jitter(random, limits.syncIntervalMs, INTERVAL_SPREAD), () => this.tick());
   }
 

@@ -20,7 +20,7 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: SYNC,
-        find: "const same = equalBytes(digestOfPartitions(merkle, partitionsIn(ring, from, request.scope)), request.digest);",
+        find: "const same = equalBytes(merkle.digestOf(partitionsIn(ring, from, request.scope).byPlacement), request.digest);",
         replace: "const same = true;",
       },
     ],

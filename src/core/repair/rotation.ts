@@ -1,0 +1,25 @@
+/**
+ * The rotation of peers in periodic comparisons, so that the messages of an idle node do not grow with the cluster.
+ */
+
+import type { NodeId } from "../ports.js";
+
+/** How many peers a node compares with in each `syncIntervalMs`. In a cluster of up to nine nodes these are all. */
+export const PEERS_PER_INTERVAL = 8;
+
+export class Rotation {
+  /** The peers that have had a turn, the one that has waited longest first. */
+  private readonly served = new Set<NodeId>();
+
+  /** The next `count` of these peers. Each has its turn before any has another. */
+  next(peers: readonly NodeId[], count: number): NodeId[] {
+    const wanted = new Set(peers);
+    const unserved = peers.filter((peer) => !this.served.has(peer));
+    const due = [...unserved, ...[...this.served].filter((peer) => wanted.has(peer))].slice(0, count);
+    for (const peer of due) {
+      this.served.delete(peer);
+      this.served.add(peer);
+    }
+    return due;
+  }
+}
