@@ -86,6 +86,7 @@ export const ABILITIES = [
   "indexes", // secondary indexes
   "log", // core/rpc/log-messages.ts
   "pubsub", // core/rpc/pubsub-messages.ts
+  "quiet", // connections with few heartbeats (server/transport/connection.ts)
   "recent-keys", // the message `sync-recent`
   "redis", // rows of that type, the operation `edit-redis` and its answers
   "redis-databases", // keys that are not UTF-8 (util/redis-keys.ts), and the edits that look at the value

@@ -162,7 +162,7 @@ export interface ClusterSettings {
   /** When a write counts as durable. Default: `os`, which is faster; killing a node loses nothing with either value. */
   readonly durability?: Durability | undefined;
   /**
-   * Limits of the nodes, such as `{ valueBytesMax: 1000 }`. Default: failures are noticed faster than in production.
+   * Limits of the nodes, such as `{ valueBytesMax: 1000 }`. Default: up to nine nodes notice failures faster than in production.
    */
   readonly limits?: { readonly [Name in keyof Limits]?: Limits[Name] | undefined } | undefined;
 }
@@ -175,6 +175,8 @@ export const TEST_LIMITS: Partial<Limits> = {
   syncIntervalMs: 500,
   settleMs: 500,
 };
+/** A larger cluster keeps the intervals of production, or its pings alone would fill the one machine that it runs on. */
+const QUICK_NODES_MAX = 9;
 const TEST_PARTITIONS = 64;
 
 /** The nodes as a list. */
@@ -199,7 +201,7 @@ export function writeClusterFile(
     data: join(folder, "data"),
     ...defined(withRedis(settings)),
     ...(tokensFile === undefined ? {} : { security: { tokensFile } }),
-    limits: { ...TEST_LIMITS, ...defined(settings.limits ?? {}) },
+    limits: { ...(nodes.length > QUICK_NODES_MAX ? {} : TEST_LIMITS), ...defined(settings.limits ?? {}) },
     nodes: nodes.map((node, index) => {
       const http = ports[2 * index];
       const peer = ports[2 * index + 1];

@@ -87,11 +87,18 @@ export class Acceptor {
     if (!members.has(peer)) return { field: "node id", ours: `one of ${[...members].join(", ")}`, theirs: peer };
     const present = this.inbound.get(peer);
     if (present === undefined || equalBytes(present.instance, instance)) return undefined;
+    // The earlier process may have vanished with its machine.
+    present.connection.probe();
     return { field: "node id", ours: processName(peer, present.instance), theirs: processName(peer, instance) };
   }
 
   has(peer: NodeId): boolean {
     return this.inbound.has(peer);
+  }
+
+  /** Finds out whether a peer's connection still works. */
+  probe(peer: NodeId): void {
+    this.inbound.get(peer)?.connection.probe();
   }
 
   /** Closes the connections of former members. */

@@ -7,6 +7,10 @@
  * machine for a quarter of an hour, and may wait two minutes after a partition before it tries again. Silence is
  * counted in ticks, not in milliseconds, so that a pause of this process does not count as silence of the peer.
  *
+ * So many heartbeats would be most of what an idle node of a large cluster sends. If both ends have the ability `quiet`,
+ * an end sends one only as the answer to whatever is not a single heartbeat, or after `QUIET_FACTOR` ticks without any.
+ * An end that waits for no answer is that many times more patient.
+ *
  * Invariants:
  * - Before the handshake has ended, at most one small message is kept in memory.
  * - Malformed bytes close this connection, and affect no other.
@@ -19,6 +23,9 @@ import { FrameParser, packFrames, writeFrames } from "../../util/frames.js";
 import type { AcceptedEnd, Handshake, HandshakeEnd, RefusedEnd } from "./handshake.js";
 
 const HEARTBEAT = Buffer.concat(packFrames([new Uint8Array(0)]));
+/** Two heartbeats, which ask for an answer. Unlike other frames, they may be sent by either end. */
+const QUESTION = Buffer.concat([HEARTBEAT, HEARTBEAT]);
+const QUIET_FACTOR = 20;
 
 export interface ConnectionEvents {
   onAccepted(end: AcceptedEnd): void;
@@ -36,7 +43,12 @@ export class Connection {
   private readonly cancelDeadline: Cancel;
   private phase: "handshake" | "accepted" | "ending" = "handshake";
   private malformed: string | undefined;
+  private isQuiet = false;
+  /** The ticks since this end has received anything, or has begun to wait for an answer. */
   private silentTicks = 0;
+  private ticksSinceWrite = 0;
+  private awaitsAnswer = false;
+  private owesAnswer = false;
 
   constructor(
     private readonly socket: Socket,
@@ -67,14 +79,32 @@ export class Connection {
   /** Writes these payloads as frames with one system call. */
   write(payloads: readonly Uint8Array[]): void {
     writeFrames(this.socket, payloads);
+    this.onAsked();
+  }
+
+  /** Closes the connection within `peerSilenceMsMax`, unless the other end is still there. */
+  probe(): void {
+    if (!this.isQuiet || this.awaitsAnswer || this.phase !== "accepted") return;
+    this.socket.write(QUESTION);
+    this.onAsked();
+  }
+
+  private onAsked(): void {
+    if (this.isQuiet && !this.awaitsAnswer) this.silentTicks = 0;
+    this.awaitsAnswer = true;
+    this.ticksSinceWrite = 0;
   }
 
   /** Called every `pingIntervalMs`. */
   tick(): void {
     if (this.phase !== "accepted") return;
-    this.silentTicks++;
-    if (this.silentTicks * this.limits.pingIntervalMs > this.limits.peerSilenceMsMax) this.destroy();
-    else this.socket.write(HEARTBEAT);
+    const { pingIntervalMs, peerSilenceMsMax } = this.limits;
+    const isIdle = this.isQuiet && !this.awaitsAnswer && this.waitingBytes === 0;
+    if (++this.silentTicks * pingIntervalMs > peerSilenceMsMax * (isIdle ? QUIET_FACTOR : 1)) return this.destroy();
+    if (this.isQuiet && !this.owesAnswer && ++this.ticksSinceWrite < QUIET_FACTOR) return;
+    this.owesAnswer = false;
+    this.ticksSinceWrite = 0;
+    this.socket.write(HEARTBEAT);
   }
 
   destroy(): void {
@@ -94,6 +124,8 @@ export class Connection {
   private onData(chunk: Buffer): void {
     if (this.phase === "ending") return;
     this.silentTicks = 0;
+    this.awaitsAnswer = false;
+    this.owesAnswer ||= !chunk.equals(HEARTBEAT);
     const { payloads, malformed } = this.parser.push(chunk);
     let next = 0;
     while (this.phase === "handshake" && next < payloads.length) this.onHandshake(payloads[next++] as Uint8Array);
@@ -113,6 +145,7 @@ export class Connection {
   private onHandshakeEnd(end: HandshakeEnd): void {
     if (end.kind === "accepted") {
       this.phase = "accepted";
+      this.isQuiet = end.abilities.has("quiet");
       this.cancelDeadline();
       this.parser.payloadBytesMax = this.limits.frameBytesMax;
       this.events.onAccepted(end);

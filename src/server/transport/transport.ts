@@ -265,6 +265,7 @@ export class TcpTransport implements Transport {
     for (const link of this.links.values()) {
       if (this.isTooOld(link)) this.reconnect(link.peer);
       else link.tick();
+      if (!link.connected) this.acceptor.probe(link.peer.id);
     }
     this.acceptor.tick();
   }
