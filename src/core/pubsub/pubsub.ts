@@ -4,6 +4,8 @@
  * A node sends each message to all peers that are up, as Redis Cluster does. So a subscription is known only to its own
  * node, and is effective at once. The requests of a node are numbered: a peer drops a repeated or overtaken one, and
  * tells its subscribers of a gap when it has missed one.
+ *
+ * A peer that has lately been late is *stalled*. It is still sent every message, but no publisher waits for its answer.
  */
 
 import { NO_BYTES, utf8 } from "../../util/bytes.js";
@@ -67,6 +69,9 @@ const COUNTING = "subscribers of ";
 /** The same for the subscribers of patterns that match a channel. A node of 0.3.0 has no such inbox, and answers 0. */
 const COUNTING_PATTERNS = "patterns of ";
 
+/** How long a peer counts as stalled after it was last late, unless it answers in time before. */
+const STALLED_MS = 5000;
+
 type Publish = MessageOf<"publish">;
 
 /**
@@ -91,12 +96,14 @@ export class PubSub {
   private readonly lastRequests = new Map<NodeId, Pick<Publish, "session" | "sequence">>();
   /** Peers that may have missed a request, and will be told the sequence. */
   private readonly reminders = new Map<NodeId, Cancel>();
+  /** When each peer was last late, if it has not answered in time since. */
+  private readonly lateAtMs = new Map<NodeId, number>();
 
   constructor(private readonly parts: PubSubParts) {
     this.session = Math.max(0, Math.floor(parts.turn.world.clock.wallMs()));
   }
 
-  /** Sends messages to all nodes. `done` is called exactly once: when all have answered, or after `publishWaitMs`. */
+  /** Sends messages to all nodes. `done` is called exactly once, at the latest after `publishWaitMs`. */
   publish(messages: readonly PublishedMessage[], done: (outcome: PublishOutcome) => void): void {
     this.parts.turn.run(() => {
       this.parts.turn.world.meter.count("murmur_published_total", undefined, messages.length);
@@ -107,7 +114,7 @@ export class PubSub {
   /** Sends a message to an inbox, at whichever node that is. `done` is called exactly once. */
   sendToInbox(name: string, bytes: Uint8Array, done: (hasArrived: boolean) => void): void {
     const onOutcome = ({ receivers: [count = 0] }: PublishOutcome) => done(count > 0);
-    this.parts.turn.run(() => this.broadcast([{ channel: name, bytes }], true, onOutcome));
+    this.parts.turn.run(() => this.broadcast([{ channel: name, bytes }], true, onOutcome, []));
   }
 
   /**
@@ -195,29 +202,40 @@ export class PubSub {
     messages: readonly PublishedMessage[],
     isDirect: boolean,
     done: (outcome: PublishOutcome) => void,
+    stalled = this.stalledPeers(),
   ): void {
     const { turn, limits, others, isAlive } = this.parts;
     const receivers = messages.map((message) => this.deliver(message, isDirect));
     const unreached = new Set(others);
     const asked = messages.length === 0 ? [] : others.filter(isAlive);
     if (messages.length > 0) this.sequence++;
-    let pending = asked.length;
+    const awaited = new Set(asked.filter((peer) => !stalled.includes(peer)));
     const finish = () => {
-      pending = -1;
+      for (const peer of awaited) this.lateAtMs.set(peer, turn.world.clock.nowMs());
+      awaited.clear();
       const outcome = { receivers: [...receivers], unreached: [...unreached] };
       turn.answer(() => done(outcome));
     };
-    if (pending === 0) return finish();
-    const cancel = turn.world.clock.after(limits.publishWaitMs, finish);
+    const cancel = awaited.size === 0 ? undefined : turn.world.clock.after(limits.publishWaitMs, finish);
+    if (cancel === undefined) finish();
     for (const peer of asked) {
       this.send(peer, messages, isDirect, (counts) => {
         if (counts !== undefined) unreached.delete(peer);
         for (const [index, count] of receivers.entries()) receivers[index] = count + (counts?.[index] ?? 0);
-        if (--pending !== 0) return;
-        cancel();
+        if (!awaited.delete(peer) || awaited.size > 0) return;
+        cancel?.();
         finish();
       });
     }
+  }
+
+  /** If half of the cluster or more seems stalled, this node may be the slow one itself, and waits for all. */
+  private stalledPeers(): readonly NodeId[] {
+    const { turn, others } = this.parts;
+    if (this.lateAtMs.size === 0) return [];
+    for (const [peer, atMs] of this.lateAtMs)
+      if (turn.world.clock.nowMs() - atMs > STALLED_MS) this.lateAtMs.delete(peer);
+    return 2 * this.lateAtMs.size <= others.length ? [...this.lateAtMs.keys()] : [];
   }
 
   /** Sends messages to one peer. `onAnswer` gets undefined if the peer may not have got the request. */
@@ -230,7 +248,11 @@ export class PubSub {
     const { turn, rpc, limits } = this.parts;
     if (turn.world.transport.can?.(peer, "pubsub") !== true) return onAnswer(undefined);
     const request = { kind: "publish", session: this.session, sequence: this.sequence, isDirect, messages } as const;
+    const sentMs = turn.world.clock.nowMs();
     rpc.call(peer, request, limits.requestDeadlineMs, (reply) => {
+      const nowMs = turn.world.clock.nowMs();
+      if (reply !== undefined && nowMs - sentMs < limits.publishWaitMs) this.lateAtMs.delete(peer);
+      else if (this.lateAtMs.has(peer)) this.lateAtMs.set(peer, nowMs);
       if (reply?.kind === "publish-reply") return onAnswer(reply.receivers);
       this.remindLater(peer);
       onAnswer(undefined);

@@ -46,7 +46,7 @@ export function rowOfHint({ mapKey }: Pick<Hint, "mapKey">): Uint8Array {
   return Buffer.from(mapKey, "latin1");
 }
 
-type Bounds = Pick<Limits, "hintRowsMax" | "hintBytesMax">;
+export type Bounds = Pick<Limits, "hintRowsMax" | "hintBytesMax">;
 
 /**
  * The hints for one owner: their rows, sizes and ages. The states are on disk.

@@ -2,8 +2,8 @@
  * Hinted handoff: states that are kept for an owner which could not store them (Dynamo 4.6).
  *
  * A hint is no row: it is never read, no level but ANY counts it, and it is sent to its owner only. There is one hint
- * per owner and row, the merge of all writes that the owner missed. Their age, bytes and count are limited. At a limit
- * no more are kept, and the owner gets the rest by sync, which begins as soon as it is back.
+ * per owner and row, the merge of all writes that the owner missed. Their age, bytes and count are limited, for each
+ * owner and in all. At a limit no more are kept, and the owner gets the rest by sync, which begins as soon as it is back.
  *
  * A hint counts as kept when it is durable. A disk failure costs hints, never writes. After a crash the stored hints
  * are found again (hint-index.ts).
@@ -17,6 +17,7 @@ import { type NodeId, StorageDamage } from "../ports.js";
 import type { Entry } from "../rpc/messages.js";
 import type { EntryAges } from "./entry-age.js";
 import {
+  type Bounds,
   encodeHint,
   findHints,
   type Hint,
@@ -51,6 +52,8 @@ type Refusal = "age" | "bytes" | "count" | "busy" | "disk" | "malformed";
 
 /** How many hints may expire in one turn. */
 const EXPIRED_PER_TURN = 1024;
+/** The hints for all owners together may take as much as those for so many. */
+const FULL_OWNERS_MAX = 4;
 
 /** What the hint store tells hint delivery and flushes. */
 export interface HintListener {
@@ -250,9 +253,22 @@ export class HintStore {
     const { limits } = this.parts;
     const index = this.indexOf(target);
     if (index.hasExpired) return "age";
-    const bound = index.boundAt(before, bytes, limits);
+    const bound = index.boundAt(before, bytes, this.boundsFor(index));
     if (bound !== undefined) return bound;
     return this.pendingBytes + bytes > limits.hintBytesPendingMax ? "busy" : undefined;
+  }
+
+  /** The limits for one owner, as far as the hints for the others leave room. */
+  private boundsFor(own: HintIndex): Bounds {
+    const { hintRowsMax, hintBytesMax } = this.parts.limits;
+    let rows = FULL_OWNERS_MAX * hintRowsMax;
+    let bytes = FULL_OWNERS_MAX * hintBytesMax;
+    for (const index of this.indexes.values()) {
+      if (index === own) continue;
+      rows -= index.count;
+      bytes -= index.bytes;
+    }
+    return { hintRowsMax: Math.min(hintRowsMax, rows), hintBytesMax: Math.min(hintBytesMax, bytes) };
   }
 
   private remove(target: NodeId, hint: Hint): void {

@@ -127,3 +127,31 @@ test("only a plain name before the first colon limits the role that a pattern ne
   const scopes = ["carts:7", "carts:*", "carts", "car*:7", "*", "\\carts:7", ":"].map(scopeOf);
   assert.deepEqual(scopes, ["carts", "carts", undefined, undefined, undefined, undefined, undefined]);
 });
+
+test("a slow node delays one publish and still gets all, and is waited for again when it has recovered", () => {
+  const cluster = started();
+  const { heard } = listen(cluster, "n2", "a");
+  const timed = (text: string) => {
+    const beganMs = cluster.clock.nowMs();
+    const { unreached } = publish(cluster, "n1", "a", text);
+    const wasDelayed = cluster.clock.nowMs() - beganMs > 100;
+    cluster.run(1000);
+    return [wasDelayed, unreached];
+  };
+  cluster.network.distanceMs = (...ends) => (ends.includes("n2") ? 300 : 0);
+  assert.deepEqual(timed("first"), [true, ["n2"]]);
+  for (let count = 0; count < 10; count++) assert.deepEqual(timed("further"), [false, ["n2"]]);
+  cluster.network.distanceMs = () => 0;
+  timed("recovered");
+  cluster.network.distanceMs = (...ends) => (ends.includes("n2") ? 20 : 0);
+  assert.deepEqual(timed("last"), [false, []]);
+  assert.equal(heard.length, 13);
+});
+
+test("a node to which all peers seem slow goes on waiting for them", () => {
+  const cluster = started();
+  cluster.network.distanceMs = () => 300;
+  assert.deepEqual(publish(cluster, "n1", "a", "late").unreached, ["n2", "n3"]);
+  cluster.network.distanceMs = () => 0;
+  assert.deepEqual(publish(cluster, "n1", "a", "in time").unreached, []);
+});

@@ -28,7 +28,7 @@ const OWNERS: Owners = {
   self: "n1",
   partitions: 1,
   placements: 1,
-  ownersOf: () => ["n1", "n2", "n3"],
+  ownersOf: () => ["n1", "n2", "n3", "n4", "n5", "n6"],
   ownedBy: () => [0],
   datacenterOf: () => "dc1",
 };
@@ -350,4 +350,17 @@ test("a malformed hint is refused: for this node itself, for no owner, of no row
   assert.equal(desk.keep("ada", "x", "n1"), false);
   assert.equal(desk.keep("ada", "x", "n9"), false);
   assert.equal(desk.meter.sum("murmur_hints_refused_total", { reason: "malformed" }), 2);
+});
+
+test("the hints for all owners together take at most the room of four", () => {
+  const measured = new Desk();
+  measured.keep("a", "value");
+  for (const limits of [{ hintRowsMax: 1 }, { hintBytesMax: measured.book.counts()[0]?.bytes ?? 0 }]) {
+    const desk = new Desk(limits);
+    const kept = ["n2", "n3", "n4", "n5", "n6"].map((target) => desk.keep("a", "value", target));
+    assert.deepEqual(kept, [true, true, true, true, false]);
+    assert.equal(desk.keep("a", "other"), true, "a hint may still be replaced");
+    desk.settle(desk.oldest()[0] as SentHint);
+    assert.equal(desk.keep("a", "value", "n6"), true);
+  }
 });
