@@ -7,17 +7,20 @@
  *
  * Comparing is cheap and always allowed. Rows move between two nodes at a time: a node that already exchanges rows
  * replies `busy` to the others, and they try again soon. So a node that was down gets each row once, not from every
- * peer. A node leads an exchange only when it is free itself: otherwise all would wait for one another.
+ * peer. A node leads an exchange only when it is free itself: otherwise all would wait for one another. Only an
+ * empty disk takes rows from several peers at once (fill.ts).
  */
 
 import { equalBytes } from "../../util/bytes.js";
 import { jitter, shuffled } from "../../util/seeded-random.js";
 import type { Cancel, NodeId } from "../ports.js";
+import type { PartitionSet } from "../ring/ring.js";
 import type { Refused, Reply, RequestOf, SyncShared, SyncSharedReply } from "../rpc/messages.js";
 import type { SyncParts } from "./blocks.js";
 import { type SessionEnd, type SessionOrder, type SessionReport, SyncSession } from "./exchange.js";
 import { BlockAnswers } from "./exchange-answers.js";
 import { answerFetch } from "./fetch-answer.js";
+import { Fill, SOURCES_MAX } from "./fill.js";
 import { answerRecent } from "./recent-sync.js";
 import { PEERS_PER_INTERVAL, Rotation } from "./rotation.js";
 import { answerSpan } from "./span-answer.js";
@@ -51,7 +54,9 @@ export class AntiEntropy {
   private readonly unfinished = new Set<NodeId>();
   private readonly rotation = new Rotation();
   private readonly orders: QueuedOrder[] = [];
-  private running: SyncSession | undefined;
+  /** The running sessions by peer, the earliest first. There is more than one only while an empty disk is filled. */
+  private readonly running = new Map<NodeId, SyncSession>();
+  private readonly fill: Fill;
   private exchange: Exchange | undefined;
   private cancelTick: Cancel | undefined;
   /** The number of rebuilding partitions at the last tick. */
@@ -68,7 +73,9 @@ export class AntiEntropy {
   constructor(
     private readonly parts: SyncParts,
     private readonly others: readonly NodeId[],
-  ) {}
+  ) {
+    this.fill = new Fill(parts, others);
+  }
 
   /** Syncs with peers, now and at intervals. */
   start(): void {
@@ -135,7 +142,7 @@ export class AntiEntropy {
 
   /** The report of the running session, if it is with this peer. */
   report(peer: NodeId): SessionReport | undefined {
-    return this.running?.peer === peer ? this.running.report() : undefined;
+    return this.running.get(peer)?.report();
   }
 
   onRequest(
@@ -169,10 +176,14 @@ export class AntiEntropy {
   }
 
   private next(): void {
-    if (this.running !== undefined || this.isStopped || !this.parts.merkle.isBuilt) return;
+    const { running, fill } = this;
+    if (this.isStopped || !this.parts.merkle.isBuilt) return;
+    const isFilling = running.size > 0;
+    if (isFilling && (running.size > fill.shares.size || running.size >= SOURCES_MAX || this.orders.length > 0)) return;
     const order = this.orders.shift();
     if (order !== undefined) return this.begin(order, order.onEnd);
     for (const peer of this.waiting) {
+      if (isFilling && (running.has(peer) || fill.openAt(peer).length === 0)) continue;
       this.waiting.delete(peer);
       if (!this.parts.isAlive(peer)) continue;
       return this.begin({ peer, isCheck: false, bucket: undefined, isRoutine: true }, (end) => {
@@ -185,14 +196,18 @@ export class AntiEntropy {
   private begin(order: SessionOrder, onEnd: QueuedOrder["onEnd"]): void {
     const { clock, log, meter } = this.parts;
     const startedMs = clock.nowMs();
-    this.running = new SyncSession(this.parts, order, {
-      mayExchange: (peer, isPeerRebuilding) => this.lead(peer, isPeerRebuilding),
+    const { peer } = order;
+    const session = new SyncSession(this.parts, order, {
+      beginExchange: (wanted, readyPartitions) => this.beginExchange(order, wanted, readyPartitions),
+      isExtra: () => this.running.keys().next().value !== peer,
       onEnd: (end, report) => {
-        this.running = undefined;
-        if (this.exchange?.isOurs === true) this.release(this.exchange.peer, end);
+        this.running.delete(peer);
+        // The peer may have another share, and the rest has to be compared.
+        if (this.fill.end(peer, end === "complete") && end === "complete") this.waiting.add(peer);
+        if (this.exchange?.isOurs === true) this.release(peer, end);
         meter.count("murmur_syncs_total", { end });
         log.debug?.("an anti-entropy session ended", {
-          peer: order.peer,
+          peer,
           end,
           ...report,
           durationMs: Math.round(clock.nowMs() - startedMs),
@@ -201,7 +216,23 @@ export class AntiEntropy {
         this.next();
       },
     });
-    this.running.start();
+    this.running.set(peer, session);
+    session.start();
+  }
+
+  private beginExchange(
+    { peer, isRoutine }: SessionOrder,
+    wanted: PartitionSet,
+    readyPartitions: readonly Uint8Array[],
+  ): PartitionSet | undefined {
+    const isFilling = this.fill.shares.size > 0;
+    if (!isFilling && !this.lead(peer, readyPartitions.length > 0)) return undefined;
+    const share = isRoutine === true ? this.fill.take(peer, readyPartitions) : undefined;
+    if (share === undefined) return isFilling ? undefined : wanted;
+    // The sessions of a fill hold the exchange together, and give way to no peer.
+    this.exchange = { peer, isOurs: true, hasPrecedence: true, untilMs: Number.POSITIVE_INFINITY };
+    this.next();
+    return share;
   }
 
   /**
@@ -236,7 +267,7 @@ export class AntiEntropy {
   /** Ends an exchange that this node led. A new comparison frees the peer at once, before its lease is over. */
   private release(peer: NodeId, end: SessionEnd): void {
     const { rpc, merkle, limits } = this.parts;
-    this.exchange = undefined;
+    if (this.fill.shares.size === 0) this.exchange = undefined;
     if (end !== "complete") return;
     rpc.call(peer, { kind: "sync-shared", digest: merkle.digestWith(peer) }, limits.syncDeadlineMs, () => {});
   }

@@ -97,8 +97,13 @@ export interface SessionReport {
 }
 
 export interface SessionHost {
-  /** Whether this node may exchange rows with the peer now. If so, it is busy for all others until the session ends. */
-  mayExchange(peer: NodeId, isPeerRebuilding: boolean): boolean;
+  /**
+   * The partitions, all of `wanted` or some, whose rows this node may exchange with the peer now; undefined if it is
+   * busy. Otherwise it is busy for all others until the session ends.
+   */
+  beginExchange(wanted: PartitionSet, peerReadyPartitions: readonly Uint8Array[]): PartitionSet | undefined;
+  /** Whether the session runs beside an earlier one. */
+  isExtra(): boolean;
   onEnd(end: SessionEnd, report: SessionReport): void;
 }
 
@@ -118,15 +123,14 @@ interface PendingBlock {
 const FETCH_PAGES = 32;
 
 export class SyncSession {
-  private readonly blocks: Blocks;
+  private blocks: Blocks;
   private readonly transfer: Transfer;
   /** Blocks to compare, the lowest on top. */
   private readonly stack: PendingBlock[] = [];
-  private readonly partitions: PartitionSet;
-  private readonly shared: PartitionSet["all"];
+  private partitions: PartitionSet;
   /** The session ends when this node goes on to another step. */
   private readonly step: number;
-  private readonly scope: SyncScope | undefined;
+  private scope: SyncScope | undefined;
   /** How many of the shared partitions have been compared. */
   private compared = 0;
   /** Partitions with a row that still differs or could not be read. */
@@ -147,17 +151,13 @@ export class SyncSession {
     this.partitions = order.move?.partitions ?? usualPartitions(parts.ring, order.peer);
     this.scope = scopeOf(parts.ring, order.peer, this.partitions);
     this.blocks = new Blocks(parts, this.partitions);
-    this.shared = this.partitions.all;
     this.transfer = new Transfer(parts, {
       peer: order.peer,
       move: order.move,
+      isExtra: () => host.isExtra(),
       call: (request, onReply) => this.call(request, onReply),
       onNotSynced: (row) => this.notSynced.add(nameOf(placementOfRow(row), this.partitionOf(row))),
     });
-  }
-
-  get peer(): NodeId {
-    return this.order.peer;
   }
 
   start(): void {
@@ -171,7 +171,11 @@ export class SyncSession {
       this.isPeerEmpty = reply.disk?.isEmpty === true;
       diskNews.hear(this.order.peer, reply.disk, reply.horizonUs);
       if (reply.same) return this.complete();
-      if (!this.host.mayExchange(this.order.peer, reply.readyPartitions.length > 0)) return this.end("busy");
+      const granted = this.host.beginExchange(this.partitions, reply.readyPartitions);
+      if (granted === undefined) return this.end("busy");
+      this.partitions = granted;
+      this.scope = scopeOf(this.parts.ring, this.order.peer, granted);
+      this.blocks = new Blocks(this.parts, granted);
       for (let placement = this.partitions.byPlacement.length - 1; placement >= 0; placement--) {
         const sum = this.blocks.sumOf(placement, WHOLE_RING) as BlockSum;
         this.stack.push({ placement, block: { ...WHOLE_RING, ...sum } });
@@ -281,7 +285,7 @@ export class SyncSession {
   /** Only routine sessions guess. The others count each difference once, or are not about missed writes. */
   private mayGuess({ placement, block, wasGuessed }: PendingBlock): boolean {
     if (wasGuessed === true || this.order.isRoutine !== true) return false;
-    return this.parts.hasRecentKeys(this.peer) && isWorthGuessing(this.parts, placement, block);
+    return this.parts.hasRecentKeys(this.order.peer) && isWorthGuessing(this.parts, placement, block);
   }
 
   /** Compares the last keys of the large ones among some blocks, and puts all that still differ back on the stack. */
@@ -374,7 +378,7 @@ export class SyncSession {
       );
     if (known.length === parts.length) return differing(known);
     // The peer's leaves are smaller than this node's, which would have to read a wide row in each session.
-    if (isCrowded(block.count, this.parts.limits) && this.parts.hasSegments(this.peer)) {
+    if (isCrowded(block.count, this.parts.limits) && this.parts.hasSegments(this.order.peer)) {
       return onDone([{ ...whole, isCrowded: true }]);
     }
     this.blocks.read(placement, block, 0, (ours) => {
@@ -460,11 +464,11 @@ export class SyncSession {
     const top = this.stack.at(-1);
     if (top === undefined && this.parts.readiness.rebuilding === 0 && this.order.move === undefined) {
       // The usual case: a node that is ready everywhere does not have to record its syncs.
-      this.compared = this.shared.length;
+      this.compared = this.partitions.all.length;
       return;
     }
     const topPartition = top === undefined ? 0 : this.partitionAt(top.block.from);
-    for (const [placement, partition] of this.shared.slice(this.compared)) {
+    for (const [placement, partition] of this.partitions.all.slice(this.compared)) {
       const isBelow =
         top === undefined || placement < top.placement || (placement === top.placement && partition < topPartition);
       if (!isBelow) return;

@@ -32,6 +32,7 @@ import type { Move } from "./exchange.js";
 export interface TransferHost {
   readonly peer: NodeId;
   readonly move: Move | undefined;
+  isExtra(): boolean;
   /** Sends a request to the peer. If the peer does not reply, the session ends, and `onReply` is not called. */
   call<Kind extends Request["kind"]>(request: RequestOf<Kind>, onReply: (reply: ReplyTo[Kind]) => void): void;
   /** A row did not arrive, so its partition is not in sync yet. */
@@ -125,7 +126,10 @@ export class Transfer {
     else this.run(onPushed);
   }
 
-  /** Asks for one page of a fetch. The peer reads each page in a throttled turn, which sets the pace here too. */
+  /**
+   * Asks for one page of a fetch. The peer reads each page in a throttled turn, which sets the pace here too. The pages
+   * of further peers would multiply that pace, so they wait for this node's own throttle.
+   */
   private fetchPage(
     request: RequestOf<"sync-fetch">,
     onPage: (entries: readonly Entry[], next: Uint8Array | undefined) => void,
@@ -142,7 +146,9 @@ export class Transfer {
       this.onPulled(entries);
       const { next } = page;
       const goesOn = next !== undefined && isAsked(next) && !equalBytes(next, request.from);
-      onPage(entries, goesOn ? next : undefined);
+      const store = () => onPage(entries, goesOn ? next : undefined);
+      if (this.host.isExtra()) this.parts.throttle.soon(store);
+      else store();
     });
   }
 

@@ -25,7 +25,7 @@ export const REGRESSION_MUTANTS: readonly DirectedMutant[] = [
     edits: [
       {
         file: "core/repair/anti-entropy.js",
-        find: "this.release(this.exchange.peer, end);",
+        find: "this.release(peer, end);",
         replace: "this.exchange = undefined;",
       },
       {
