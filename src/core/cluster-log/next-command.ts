@@ -6,7 +6,8 @@ import type { Replication } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
-import type { Layout, LayoutMember } from "../ring/layout.js";
+import { type Layout, ownersIn } from "../ring/layout.js";
+import { replicationText } from "../ring/ring.js";
 import { canBeCancelled, type Progress, type Topology } from "../ring/topology.js";
 import { declaredChanges } from "./alter.js";
 import { nextDropCommand } from "./drop.js";
@@ -135,11 +136,12 @@ export function awaited({ topology }: ClusterState, reports: ProgressReports): A
   if (next === undefined) return explained(leaving, ({ undropped }) => `has ${partitionsText(undropped)} to hand over`);
   const isHere = (node: NodeId) => reportOf(node) !== undefined;
   const nodes = new Set([...lacking(old, isHere, dead), ...lacking(next, isHere)]);
-  if (phase === "copy") for (const { id } of next.members) if (reportOf(id)?.unreadyNew !== 0) nodes.add(id);
+  const spared = absentBystanders(old, next, reports);
+  if (phase === "copy") for (const id of idsOf(next, spared)) if (reportOf(id)?.unreadyNew !== 0) nodes.add(id);
   // Majorities are not enough for ONE and ALL. A write at ONE may be on any old owner, so all are copied from. And one
   // that still takes itself for asked would answer at ONE without the writes that only the new owners get.
   if (phase === "copy" || phase === "pause")
-    for (const { id } of old.members) if (!isHere(id) && !dead?.includes(id)) nodes.add(id);
+    for (const id of idsOf(old, spared)) if (!isHere(id) && !dead?.includes(id)) nodes.add(id);
   const isReadyOld = (node: NodeId) => reportOf(node)?.unreadyOld === 0;
   if (phase === "pause") for (const node of lacking(old, isReadyOld, dead)) nodes.add(node);
   const givenUp = areOldOwnersNeeded(topology, reports) ? [] : (dead ?? []).filter((node) => nodes.has(node));
@@ -162,10 +164,45 @@ export function indispensable(
   return nodes.filter((node) => needed.has(node));
 }
 
+/**
+ * The members that do not answer, and that a change can do without: nothing changes in any partition that they own, and
+ * enough other owners answer there. Such a node has nothing to copy or to hand over. If it is only cut off, the owners of
+ * moving partitions have gone on, and refuse the requests of its earlier step.
+ */
+export function absentBystanders(old: Layout, next: Layout, reports: ProgressReports): NodeId[] {
+  const absent = idsOf(old, []).filter((id) => !reports.has(id) && next.members.some((each) => each.id === id));
+  if (absent.length === 0) return [];
+  const needed = lacking(old, (node) => reports.has(node));
+  const [before, after] = [describerOf(old), describerOf(next)];
+  for (const [placement, partitions] of old.owners.entries()) {
+    for (const [partition, owners] of partitions.entries()) {
+      if (before(placement, partition) === after(placement, partition)) continue;
+      for (const node of [...owners, ...ownersIn(next, placement, partition)]) needed.add(node);
+    }
+  }
+  return absent.filter((id) => !needed.has(id));
+}
+
+/** Returns a function that gives all on which the levels of a partition depend, as a text. */
+function describerOf(layout: Layout): (placement: number, partition: number) => string {
+  const datacenters = new Map(layout.members.map(({ id, datacenter }) => [id, datacenter]));
+  const replications = layout.placements.map(({ replication }) => replicationText(replication));
+  return (placement, partition) => {
+    const owners = ownersIn(layout, placement, partition).map((id) => `${id} ${datacenters.get(id)}`);
+    return [replications[placement], ...owners.sort()].join();
+  };
+}
+
+function idsOf({ members }: Layout, except: readonly NodeId[]): NodeId[] {
+  return members.map(({ id }) => id).filter((id) => !except.includes(id));
+}
+
 /** Whether a change runs whose new owners do not have all rows yet. */
 function areOldOwnersNeeded(topology: Topology, reports: ProgressReports): boolean {
-  const hasCopied = ({ id }: LayoutMember) => presentReport(topology, reports, id)?.unreadyNew === 0;
-  return canBeCancelled(topology) && !(topology.phase === "copy" && topology.new?.members.every(hasCopied));
+  const { phase, old, new: next } = topology;
+  if (phase !== "copy" || next === undefined) return canBeCancelled(topology);
+  const hasCopied = (id: NodeId) => presentReport(topology, reports, id)?.unreadyNew === 0;
+  return !idsOf(next, absentBystanders(old, next, reports)).every(hasCopied);
 }
 
 /** A node's report, if it is of the present step and has the voter id that the state knows. */

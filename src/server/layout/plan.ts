@@ -3,6 +3,7 @@
  */
 
 import type { PlanReport } from "../../api/reports/layout-reports.js";
+import { absentBystanders } from "../../core/cluster-log/next-command.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
 import type { NodeId } from "../../core/ports.js";
 import { isRefusal, type Layout } from "../../core/ring/layout.js";
@@ -102,8 +103,9 @@ function sumOf(shares: readonly DataAmount[]): DataAmount {
  */
 function missingNodes({ state, reports: up }: ClusterView, layout: Layout): string[] {
   const { old } = state.topology;
+  const spared = absentBystanders(old, layout, up);
   const down = layout.members.flatMap(({ id }) =>
-    up.has(id) ? [] : `${id} is down: start it, or stage \`murmur layout remove ${id}\` too`,
+    up.has(id) || spared.includes(id) ? [] : `${id} is down: start it, or stage \`murmur layout remove ${id}\` too`,
   );
   const isShort = (owners: readonly NodeId[]) =>
     owners.filter((id) => up.has(id)).length < owners.length - quorumOf(owners.length) + 1;
