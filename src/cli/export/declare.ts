@@ -8,6 +8,7 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
   declare(program, "export", "write all that a bucket has, in lines that import takes back", [
     "murmur export users > users.ndjson",
     "murmur export users --output users.csv.gz --resume",
+    "murmur export users --columns _key,name,address.city --output users.csv",
     "murmur export users --from-backup /backup/shop --at 2026-12-20 --output users.ndjson",
   ])
     .argument("<bucket>")
@@ -20,6 +21,10 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
         "ndjson",
         "csv",
       ]),
+    )
+    .option(
+      "--columns <fields>",
+      "write CSV with these fields as columns; _key, _sort and _value are those of the record",
     )
     .option("--resume", "continue where an earlier run with the same --output ended")
     .option("--after <next>", "for stdout: continue after the position that an earlier run has printed")

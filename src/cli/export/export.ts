@@ -8,7 +8,8 @@ import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
 import { counted, grouped, ProgressLine, say, span } from "../output/terminal.js";
-import { COLUMNS, COLUMNS_WITH_KEY64, type Column, csvLine, ndjsonLine, type Write } from "./exported.js";
+import { COLUMNS, COLUMNS_WITH_KEY64, csvLine, ndjsonLine, type Write } from "./exported.js";
+import { FieldTable } from "./field-table.js";
 import { clusterSource } from "./from-cluster.js";
 import { type Output, OutputFile, Stdout } from "./output.js";
 import type { ExportSource, PageEnd } from "./source.js";
@@ -16,6 +17,7 @@ import type { ExportSource, PageEnd } from "./source.js";
 interface ExportOptions extends ClusterOptions {
   readonly output?: string;
   readonly format?: string;
+  readonly columns?: string;
   readonly resume?: boolean;
   readonly after?: string;
   readonly consistency?: string;
@@ -31,6 +33,7 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
   if (after !== undefined && path !== undefined) throw usage("--after is for stdout; a file goes on with --resume");
   if (fromBackup === undefined && (options.at ?? options.force) !== undefined)
     throw usage("--at and --force go with --from-backup DIR");
+  if (options.columns !== undefined && options.format === "ndjson") throw usage("--columns writes CSV, not ndjson");
   const bucket = fromBackup === undefined ? await bucketNamed(name, options) : name;
   checkBucket(bucket);
   const source =
@@ -45,15 +48,14 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
 }
 
 async function exportFrom(source: ExportSource, bucket: string, options: ExportOptions): Promise<ExitCode> {
-  const { output: path, resume = false, after } = options;
+  const { output: path, resume = false, after, columns } = options;
+  const table = columns === undefined ? undefined : new FieldTable(columns);
   const format = options.format ?? (/\.csv(\.gz)?$/i.test(path ?? "") ? "csv" : "ndjson");
   const output =
     path === undefined
       ? new Stdout({ after, records: 0 })
-      : new OutputFile(path, { cluster: source.cluster, bucket, format, backup: source.backup }, resume);
-  const isOfRedis = source.type === "redis" || bucket === REDIS_BUCKET || bucket === EXACT_BUCKET;
-  const columns = isOfRedis ? COLUMNS_WITH_KEY64 : COLUMNS;
-  const run = new ExportRun(source, output, bucket, format === "csv" ? columns : undefined);
+      : new OutputFile(path, { cluster: source.cluster, bucket, format, columns, backup: source.backup }, resume);
+  const run = new ExportRun(source, output, table ?? linesOf(format, bucket, source.type));
   const line = new ProgressLine(() => run.progressState(line.elapsedMs));
   const offSignals = onStopSignals(
     () => run.stop(),
@@ -70,12 +72,33 @@ async function exportFrom(source: ExportSource, bucket: string, options: ExportO
     line.end();
     offSignals();
   }
+  if (run.records > 0) for (const notice of table?.notices() ?? []) say(notice);
   await source.saySettings(run.records);
   await source.sayFindings(run.records);
   say(
     `${counted(run.records, "record")} exported in ${span(line.elapsedMs)}${path === undefined ? "" : ` to ${path}`}`,
   );
   return EXIT.ok;
+}
+
+/** How records become lines, which are without their line breaks. */
+interface Lines {
+  header?(): string;
+  lineOf(write: Write): string;
+}
+
+/** The forms that an import takes back. */
+function linesOf(format: string, bucket: string, type: string): Lines {
+  if (format !== "csv") return { lineOf: (write) => ndjsonLine(bucket, write) };
+  const isOfRedis = type === "redis" || bucket === REDIS_BUCKET || bucket === EXACT_BUCKET;
+  const columns = isOfRedis ? COLUMNS_WITH_KEY64 : COLUMNS;
+  return {
+    header: () => columns.join(","),
+    lineOf(write) {
+      if (write.key64 === undefined || isOfRedis) return csvLine(bucket, write, columns);
+      throw usage(`${bucket} has keys that are not text, and its CSV has no column for them; use --format ndjson`);
+    },
+  };
 }
 
 class ExportRun {
@@ -88,9 +111,7 @@ class ExportRun {
   constructor(
     private readonly source: ExportSource,
     private readonly output: Output,
-    private readonly bucket: string,
-    /** The columns of a CSV file, or undefined for lines of JSON. */
-    private readonly columns: readonly Column[] | undefined,
+    private readonly lines: Lines,
   ) {
     this.records = output.begin.records;
   }
@@ -100,10 +121,10 @@ class ExportRun {
   }
 
   async finish(): Promise<void> {
-    const { columns } = this;
+    const header = this.lines.header?.();
     const items = this.source.read(this.output.begin.after);
-    if (columns !== undefined && this.output.begin.after === undefined)
-      await this.output.write(`${columns.join(",")}\n`, this.output.begin);
+    if (header !== undefined && this.output.begin.after === undefined)
+      await this.output.write(`${header}\n`, this.output.begin);
     for await (const item of items) {
       if ("share" in item) await this.flush(item);
       else this.add(item);
@@ -113,11 +134,7 @@ class ExportRun {
   }
 
   private add(write: Write): void {
-    const { bucket, columns } = this;
-    if (write.key64 !== undefined && columns?.includes("key64") === false) {
-      throw usage(`${bucket} has keys that are not text, and its CSV has no column for them; use --format ndjson`);
-    }
-    this.text += `${columns === undefined ? ndjsonLine(bucket, write) : csvLine(bucket, write, columns)}\n`;
+    this.text += `${this.lines.lineOf(write)}\n`;
     this.records++;
   }
 

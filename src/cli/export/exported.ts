@@ -66,7 +66,7 @@ function fieldsOf(bucket: string, { key, key64, sort, content }: Write): Fields 
   return { ...head, value64: value.toString("base64"), ...(json === undefined ? {} : { value: compact(json) }) };
 }
 
-function isJson(contentType: string): boolean {
+export function isJson(contentType: string): boolean {
   return essenceOf(contentType) === JSON_TYPE;
 }
 
@@ -99,7 +99,7 @@ export function csvLine(bucket: string, write: Write, columns: readonly Column[]
   return columns.map((name) => csvField(fields[name] ?? "")).join(",");
 }
 
-function csvField(text: string): string {
+export function csvField(text: string): string {
   return /[",\r\n]|^\s|\s$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 

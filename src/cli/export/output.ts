@@ -25,6 +25,7 @@ export interface ExportIdentity {
   readonly cluster: string;
   readonly bucket: string;
   readonly format: string;
+  readonly columns?: string | undefined;
   /** The times of the nodes' backups, or undefined if the running cluster is read. */
   readonly backup?: string | undefined;
 }

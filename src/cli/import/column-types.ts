@@ -11,7 +11,7 @@ import { InvalidRecord } from "../export/exported.js";
 import { shellWord, shown } from "../output/terminal.js";
 import { type DecimalMark, isBeyondDouble, looksLikeId, type Reading, readingsOf } from "./numbers.js";
 
-const TYPES = ["number", "boolean", "json", "text"] as const;
+const TYPES = ["number", "int", "boolean", "json", "text"] as const;
 export type ColumnType = (typeof TYPES)[number];
 
 /** What `--types` and `--decimal` ask for. */
@@ -45,12 +45,13 @@ export function parseTypes(types: string | undefined, decimal: string | undefine
   return { isAuto: items.includes("auto"), named, decimal };
 }
 
-export function checkNamed({ named }: TypeOptions, file: string, names: readonly string[]): void {
-  const absent = [...named.keys()].find((name) => !names.includes(name));
+/** Refuses an option that names a column which the file lacks. */
+export function checkNamed(option: string, named: readonly string[], file: string, names: readonly string[]): void {
+  const absent = named.find((name) => !names.includes(name));
   if (absent === undefined) return;
   const nearest = nearestName(absent, names);
   const hint = nearest === undefined ? `it has ${names.map(shown).join(", ")}` : `did you mean ${shown(nearest)}?`;
-  throw usage(`--types: ${file} has no column ${JSON.stringify(absent)}; ${hint}`);
+  throw usage(`${option}: ${file} has no column ${JSON.stringify(absent)}; ${hint}`);
 }
 
 interface Cell {
@@ -60,6 +61,8 @@ interface Cell {
 
 const BOOLEAN = /^(true|false)$/i;
 const AMOUNT = /^-?(\p{Sc}\s?-?\d[\d.,]*|\d[\d.,\s]*[\p{Sc}%])$/u;
+/** What databases write for a missing value. */
+export const USUAL_NULLS: readonly string[] = ["NULL", "\\N"];
 const SHOWN_CHARACTERS_MAX = 40;
 
 export function quotedCell(text: string): string {
@@ -69,6 +72,8 @@ export function quotedCell(text: string): string {
 /** One column. It first sees cells, to learn its type and how it writes numbers, and then turns cells into JSON. */
 export class Column {
   firstNonNumber: Cell | undefined;
+  /** Those of the usual texts for null that cells have, although `--null` does not name them. */
+  readonly unreadNulls = new Set<string>();
   private filled = 0;
   private numbers = 0;
   /** The cells such as $4.50 or 20%, which are no numbers although the user may take them for such. */
@@ -83,11 +88,14 @@ export class Column {
   constructor(
     readonly name: string,
     private readonly options: TypeOptions,
+    /** The texts that stand for null. */
+    private readonly nulls: readonly string[],
   ) {}
 
   see(cell: string, line: number): void {
     const text = cell.trim();
-    if (text === "") return;
+    if (text === "" || this.nulls.includes(text)) return;
+    if (USUAL_NULLS.includes(text)) this.unreadNulls.add(text);
     this.filled++;
     if (BOOLEAN.test(text)) this.booleans++;
     if (AMOUNT.test(text)) this.amounts++;
@@ -123,7 +131,7 @@ export class Column {
 
   /** The first number that was seen and may mean two things, as its line and the reason. */
   get ambiguity(): string | undefined {
-    if (this.type !== "number") return undefined;
+    if (this.type !== "number" && this.type !== "int") return undefined;
     const cell = [...this.doubtful.values()].find(({ text }) => this.readings(text).length > 1);
     return cell && `${cell.line}: ${this.ambiguityOf(cell.text)}`;
   }
@@ -131,10 +139,12 @@ export class Column {
   /** The JSON of a cell. Throws InvalidRecord if the cell is not of the column's type. */
   jsonOf(cell: string): string {
     const { type } = this;
-    if (type === "text") return JSON.stringify(cell);
     const text = cell.trim();
+    if (this.nulls.includes(text)) return "null";
+    if (type === "text") return JSON.stringify(cell);
     if (text === "") return "null";
     if (type === "number") return this.numberOf(text);
+    if (type === "int") return this.integerOf(text);
     if (type === "json") {
       if (tryParseJson(text) === undefined) throw this.misfit(text, 'JSON such as ["a","b"]');
       return compact(text);
@@ -142,6 +152,13 @@ export class Column {
     if (/^(true|yes|t|y|1)$/i.test(text)) return "true";
     if (/^(false|no|f|n|0)$/i.test(text)) return "false";
     throw this.misfit(text, "true or false");
+  }
+
+  /** Programs write 4.0 for 4 in a column that also has empty cells. */
+  private integerOf(text: string): string {
+    const whole = /^(-?\d+)(\.0+)?$/.exec(this.numberOf(text))?.[1];
+    if (whole !== undefined && !isBeyondDouble(whole)) return whole;
+    throw this.misfit(text, "a whole number such as 1234");
   }
 
   private numberOf(text: string): string {
@@ -167,7 +184,9 @@ export class Column {
   }
 
   private misfit(text: string, expected: string): InvalidRecord {
-    const remedy = `--types ${shellWord(`${this.name}:text`)} keeps the column as text`;
+    const remedy = USUAL_NULLS.includes(text)
+      ? `--null ${shellWord(text)} reads it as null`
+      : `--types ${shellWord(`${this.name}:text`)} keeps the column as text`;
     return new InvalidRecord(`column ${shown(this.name)}: expected ${expected}, found ${quotedCell(text)}; ${remedy}`);
   }
 }

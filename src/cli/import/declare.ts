@@ -4,11 +4,13 @@
 import { type Command, Option } from "commander";
 import { declare, type OnExit, WRITE_LEVEL, withClusterOptions } from "../options.js";
 
+const repeated = (word: string, before: readonly string[] | undefined): string[] => [...(before ?? []), word];
+
 const KEY_FIELDS = () =>
   new Option(
     "--key <field>",
     "the field that is the key; a.b is the field b of the object a; several --key make one key (needed unless the file is an export)",
-  ).argParser((field: string, before: readonly string[] | undefined) => [...(before ?? []), field]);
+  ).argParser(repeated);
 
 const TABLE = () =>
   new Option(
@@ -16,7 +18,7 @@ const TABLE = () =>
     "in place of --bucket: a table of DynamoDB's API; the file may be the folder of DynamoDB's export",
   ).conflicts([
     ...["bucket", "key", "keySeparator", "value", "sort", "encoding", "columns", "headerLine", "types", "decimal"],
-    ...["consistency", "resume", "state"],
+    ...["null", "skip", "nest", "ttl", "consistency", "resume", "state"],
   ]);
 
 export function addImportCommand(program: Command, onExit: OnExit): void {
@@ -45,10 +47,14 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     .option("--header-line <number>", "the line of a CSV file that names the columns; 0: there is none")
     .option(
       "--types <types>",
-      "types of the columns of a CSV file: auto, or price:number,sold:boolean,tags:json,zip:text, or both (default: all are text)",
+      "types of the columns of a CSV file: auto, or price:number,stock:int,sold:boolean,tags:json,zip:text, or both (default: all are text)",
       (types: string, before: string | undefined) => (before === undefined ? types : `${before},${types}`),
     )
     .option("--decimal <mark>", "with --types: the decimal mark of the file, . or , (needed where 1,234 is ambiguous)")
+    .option("--null <text>", "a cell of a CSV file with this text, such as NULL, is null; may be repeated", repeated)
+    .option("--skip <column>", "do not store this column of a CSV file; may be repeated", repeated)
+    .option("--nest", "store the column a.b of a CSV file as the field b of the object a")
+    .option("--ttl <duration>", "all values expire after this time, such as 30d, or never with none")
     .option("--rejected <file>", "write the records that were not stored to this file, with the reasons")
     .option("--consistency <level>", `${WRITE_LEVEL().description} (default: the bucket's, but at least QUORUM)`)
     .option("--concurrency <count>", "how many records to send at the same time", "1024")

@@ -15,6 +15,7 @@ import type { ClusterStatus } from "../../api/reports/reports.js";
 import { JsonOp, KEY64 } from "../../client/batch.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
+import { parseDurationMs } from "../../util/text.js";
 import { checkBucket, countOf } from "../arguments.js";
 import { bucketSettingsIn } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
@@ -38,7 +39,7 @@ import {
   removeCheckpoint,
   saveCheckpoint,
 } from "./progress.js";
-import { type ImportRecord, type RecordOptions, recordsOf } from "./records.js";
+import { CHANGED, type ImportRecord, type RecordOptions, recordsOf } from "./records.js";
 import { RejectedFile } from "./rejected-file.js";
 import { SeenKeys } from "./replaced.js";
 import { type Item, Sender } from "./sender.js";
@@ -50,6 +51,8 @@ interface ImportPlan extends BatchPlan {
   readonly bucket: string;
   /** Whether the bucket has a `ttl`. */
   readonly hasTtl: boolean;
+  /** `--ttl`, which takes the place of any other expiry. */
+  readonly ttl: string | undefined;
   /** `FILE:` and, in an array, `item`: the beginning of a message about a record. */
   readonly where: string;
   /** How many records may be under way. */
@@ -196,14 +199,14 @@ class ImportRun {
 
 /** A write of a batch. Values are bytes and changes are JSON text, so that their numbers keep their digits. */
 function itemOf(
-  { bucket, hasTtl }: ImportPlan,
+  { bucket, hasTtl, ttl: given }: ImportPlan,
   { key, key64, sort, content }: Write,
   idempotencyKey: string | undefined,
 ): Item {
   if ("op" in content) return { bucket, key, sort, idempotencyKey, op: new JsonOp(content.op) as object };
   const { value, contentType, expiresAt } = content;
   const lasting = hasTtl && neverExpires(content) ? NO_TTL : undefined;
-  const ttl = expiresAt === undefined ? lasting : msUntil(expiresAt);
+  const ttl = given ?? (expiresAt === undefined ? lasting : msUntil(expiresAt));
   return { bucket, key, [KEY64]: key64, sort, idempotencyKey, value, contentType, ttl };
 }
 
@@ -222,6 +225,10 @@ interface ImportOptions extends ClusterOptions {
   readonly headerLine?: string;
   readonly types?: string;
   readonly decimal?: string;
+  readonly null?: readonly string[];
+  readonly skip?: readonly string[];
+  readonly nest?: boolean;
+  readonly ttl?: string;
   readonly rejected?: string;
   readonly consistency?: string;
   readonly concurrency: string;
@@ -250,13 +257,16 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const found = options.resume && statePath !== undefined ? loadCheckpoint(statePath, identity) : undefined;
   const source = await openSource(file, options.encoding);
   const reading = recordOptions(options, status);
+  if (options.ttl !== undefined && CHANGED.has(reading.type))
+    throw usage(`--ttl: the bucket is of type ${reading.type}, and counters, sets and maps do not expire`);
   const { indexes = [], ttlMs } = bucketSettingsIn(status, options.bucket);
   const reopen = canBeReadTwice(file) ? () => openSource(file, options.encoding) : undefined;
-  const { typed, notices } = await surveyColumns(source, reading, { types, indexes, reopen });
-  const { form, unit, records: read } = recordsOf(source, { ...reading, typed });
+  const { rowJson, notices } = await surveyColumns(source, reading, { ...options, types, indexes, reopen });
+  const { form, unit, records: read } = recordsOf(source, { ...reading, rowJson });
   const hasTtl = ttlMs !== undefined;
-  const readAgain = reopen && (async () => recordsOf(await reopen(), { ...reading, typed }).records);
-  const records = hasTtl ? await checkedForOldNodes(read, readAgain, cluster, options.bucket) : read;
+  const readAgain = reopen && (async () => recordsOf(await reopen(), { ...reading, rowJson }).records);
+  const keepsExpiry = hasTtl && options.ttl === undefined;
+  const records = keepsExpiry ? await checkedForOldNodes(read, readAgain, cluster, options.bucket) : read;
   say(`${source.name}: ${form}`);
   for (const notice of notices) say(notice);
   if (!options.resume && statePath !== undefined && existsSync(statePath)) {
@@ -268,6 +278,7 @@ export async function importFile(file: string, options: ImportOptions): Promise<
   const plan = {
     bucket: options.bucket,
     hasTtl,
+    ttl: options.ttl,
     type: typeOf(status, options.bucket).type,
     where: `${source.name}:${unit === "line" ? "" : ` ${unit} `}`,
     concurrency,
@@ -412,6 +423,8 @@ function checkOptions(options: ImportOptions): number {
   if (level !== undefined && !(LEVEL_NAMES as readonly string[]).includes(level) && !/^[1-9]\d{0,3}$/.test(level)) {
     throw usage(`--consistency: expected one of ${LEVEL_NAMES.join(", ")} or a number, found ${options.consistency}`);
   }
+  if (options.ttl !== undefined && options.ttl !== NO_TTL && !parseDurationMs(options.ttl))
+    throw usage(`--ttl: expected a duration such as 60s or 30d, or none, found ${JSON.stringify(options.ttl)}`);
   return countOf("--concurrency", options.concurrency, CONCURRENCY_MAX);
 }
 
@@ -420,6 +433,7 @@ function recordOptions(options: ImportOptions, status: ClusterStatus): RecordOpt
   return {
     key,
     separator,
+    nulls: options.null,
     sort,
     value,
     columns: columns?.split(",").map((name) => name.trim()),
@@ -431,8 +445,9 @@ function recordOptions(options: ImportOptions, status: ClusterStatus): RecordOpt
 function identityOf(file: string, options: ImportOptions): Omit<ImportIdentity, "cluster"> {
   const { size, mtimeMs } = checkFile(file);
   const { keySeparator, sort, value, columns, headerLine, encoding, types, decimal } = options;
-  // Without types the shape is that of earlier releases, whose checkpoints stay valid.
-  const typing = types === undefined ? [] : [types, decimal];
+  // Without the later options the shape is that of earlier releases, whose checkpoints stay valid.
+  const later = [options.null, options.skip, options.nest, options.ttl];
+  const typing = [...(types === undefined ? [] : [types, decimal]), ...(later.some(Boolean) ? later : [])];
   return {
     bucket: options.bucket,
     keyField: (options.key ?? []).join(" "),

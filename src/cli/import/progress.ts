@@ -145,7 +145,8 @@ const MISMATCHES: Readonly<Record<keyof ImportIdentity, string>> = {
   cluster: "it belongs to another cluster",
   bucket: "it is for another bucket",
   keyField: "it has another --key",
-  shape: "it has another --key-separator, --sort, --value, --columns, --header-line, --encoding, --types or --decimal",
+  shape:
+    "it has another --key-separator, --sort, --value, --columns, --header-line, --encoding, --types, --decimal, --null, --skip, --nest or --ttl",
   fileBytes: "the file has changed since then",
   fileChangedMs: "the file has changed since then",
 };

@@ -20,9 +20,9 @@ import {
   writesOfLine,
 } from "../export/exported.js";
 import { shellWord, shown } from "../output/terminal.js";
-import type { Column } from "./column-types.js";
 import { csvRows, type Row } from "./csv.js";
 import { jsonFormOf, jsonTexts } from "./json.js";
+import type { RowJson } from "./row-json.js";
 import type { Source } from "./source.js";
 import { delimiterName, type Table, type TableOptions, tableOf } from "./table.js";
 
@@ -37,8 +37,10 @@ export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLin
   /** The type of the bucket, in a row bucket that of its cells. */
   readonly type: string;
   readonly hasCells: boolean;
-  /** The columns of a CSV file that are not text, by name. */
-  readonly typed?: ReadonlyMap<string, Column>;
+  /** What a row of a CSV file becomes, unless it stays as it is. */
+  readonly rowJson?: RowJson | undefined;
+  /** The texts that stand for null in a CSV file. */
+  readonly nulls?: readonly string[] | undefined;
 }
 
 export type ImportRecord = {
@@ -124,13 +126,12 @@ async function* csvWrites(source: Source, table: Table, options: RecordOptions):
 
 /** The key is made of the cells as they are written, so that the types of the columns do not change it. */
 function writeOfCells(cells: Record<string, string>, options: RecordOptions): Write {
-  const { typed } = options;
+  const { rowJson, nulls, key, sort = [] } = options;
   const written = { record: cells, text: JSON.stringify(cells) };
-  if (typed === undefined || typed.size === 0) return writeOf(written, options);
-  const members = Object.entries(cells).map(
-    ([name, cell]) => `${JSON.stringify(name)}:${typed.get(name)?.jsonOf(cell) ?? JSON.stringify(cell)}`,
-  );
-  const text = `{${members.join(",")}}`;
+  if (rowJson === undefined) return writeOf(written, options);
+  const absent = nulls && key.concat(sort).find((name) => nulls.includes(cells[name]?.trim() ?? ""));
+  if (absent !== undefined) throw new InvalidRecord(`column ${shown(absent)}: a key cannot be null`);
+  const text = rowJson(cells);
   return writeOf(written, options, { record: JSON.parse(text), text });
 }
 
@@ -256,7 +257,7 @@ function checked(place: number, raw: Buffer, write: Write, { hasCells, type }: R
 }
 
 /** The types that take changes, not values. */
-const CHANGED = new Set(["counter", "set", "map"]);
+export const CHANGED: ReadonlySet<string> = new Set(["counter", "set", "map"]);
 
 /** One part of a key, which is a text or a number. */
 function keyPart(parsed: ParsedRecord, name: string): string {

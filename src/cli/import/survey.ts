@@ -5,12 +5,17 @@
 import { parseFields } from "../../core/config/index-definition.js";
 import { usage } from "../exit.js";
 import { shellWord, shown } from "../output/terminal.js";
-import { Column, checkNamed, quotedCell, type TypeOptions } from "./column-types.js";
+import { Column, checkNamed, quotedCell, type TypeOptions, USUAL_NULLS } from "./column-types.js";
 import { columnNames, csvTable, dataRows, isJson, type RecordOptions } from "./records.js";
+import { nestedPath, type RowJson, rowJsonOf } from "./row-json.js";
 import { headLines, type Source } from "./source.js";
 
 export interface SurveyOptions {
   readonly types: TypeOptions | undefined;
+  /** The values of `--null`, `--skip` and `--nest`. */
+  readonly null?: readonly string[] | undefined;
+  readonly skip?: readonly string[] | undefined;
+  readonly nest?: boolean | undefined;
   /** The indexes of the bucket. */
   readonly indexes: readonly { readonly name: string; readonly fields: readonly string[] }[];
   /** Opens the file once more. A pipe cannot do that, so only its beginning is looked at. */
@@ -18,41 +23,64 @@ export interface SurveyOptions {
 }
 
 export interface Survey {
-  /** The columns that are not text, by name. */
-  readonly typed: ReadonlyMap<string, Column>;
+  /** Undefined if each row is stored as it is, with all its cells as texts. */
+  readonly rowJson: RowJson | undefined;
   readonly notices: readonly string[];
 }
 
 const ALL_TEXT: TypeOptions = { isAuto: false, named: new Map(), decimal: undefined };
 
-export async function surveyColumns(
-  source: Source,
-  options: RecordOptions,
-  { types, indexes, reopen }: SurveyOptions,
-): Promise<Survey> {
+export async function surveyColumns(source: Source, options: RecordOptions, asked: SurveyOptions): Promise<Survey> {
+  const { types, null: nulls = [], skip = [], nest = false, indexes, reopen } = asked;
+  const given = (["types", "null", "skip", "nest"] as const).find((name) => asked[name] !== undefined);
   const table = isJson(source) ? undefined : csvTable(source, options);
   if (table === undefined || table.isExport) {
-    if (types === undefined) return { typed: new Map(), notices: [] };
-    throw usage(`--types is for CSV, and ${source.name} is ${table ? "an export" : "JSON"}, whose values have types`);
+    if (given === undefined) return { rowJson: undefined, notices: [] };
+    throw usage(
+      `--${given} is for CSV, and ${source.name} is ${table ? "an export" : "JSON"}, whose values stay as they are`,
+    );
   }
   if (types !== undefined && options.type === "set") throw usage("--types: the elements of a set are always texts");
   const names = columnNames(table);
-  if (types !== undefined) checkNamed(types, source.name, names);
-  const columns = names.map((name) => new Column(name, types ?? ALL_TEXT));
+  checkNamed("--types", [...(types?.named.keys() ?? [])], source.name, names);
+  checkNamed("--skip", skip, source.name, names);
+  if (skip.length > 0 && options.value !== undefined)
+    throw usage("--skip: with --value only one column is stored anyway");
+  const columns = names.map((name) => new Column(name, types ?? ALL_TEXT, nulls));
   const chunks = types !== undefined && reopen !== undefined ? (await reopen()).chunks : headLines(source);
   for await (const { line, fields, trouble } of dataRows(chunks, table)) {
     if (trouble === undefined) for (const [at, column] of columns.entries()) column.see(fields[at] ?? "", line);
   }
-  const stored = columns.filter(({ name }) => options.value === undefined || name === options.value);
+  const stored = columns.filter(({ name }) => !skip.includes(name) && name === (options.value ?? name));
   const ambiguity = stored.find((column) => column.ambiguity !== undefined)?.ambiguity;
   if (ambiguity !== undefined) throw usage(`${source.name}:${ambiguity}`);
   const typed = stored.filter(({ type }) => type !== "text");
   const texts = stored.filter(({ type, isNamed }) => type === "text" && !isNamed);
   const notices = [
     ...(types?.isAuto ? autoNotices(typed, texts) : []),
-    ...(options.value === undefined ? texts.flatMap((column) => indexNotice(column, indexes) ?? []) : []),
+    ...USUAL_NULLS.flatMap((text) => nullNotice(text, stored) ?? []),
   ];
-  return { typed: new Map(typed.map((column) => [column.name, column])), notices };
+  if (options.value === undefined) {
+    const dotted = stored.filter(({ name }) => !nest && nestedPath(name).length > 1);
+    if (dotted.length > 0)
+      notices.push(
+        `${namesOf(dotted)} a dot in the name, and no index finds such a field; --nest stores a.b as the field b of the object a`,
+      );
+    notices.push(...texts.flatMap((column) => indexNotice(column, nest, indexes) ?? []));
+  }
+  return { rowJson: given === undefined ? undefined : rowJsonOf(stored, nest), notices };
+}
+
+function namesOf(columns: readonly Column[]): string {
+  const names = columns.map(({ name }) => shown(name)).join(", ");
+  return columns.length === 1 ? `the column ${names} has` : `the columns ${names} have`;
+}
+
+function nullNotice(text: string, columns: readonly Column[]): string | undefined {
+  const having = columns.filter(({ unreadNulls }) => unreadNulls.has(text));
+  return having.length === 0
+    ? undefined
+    : `${namesOf(having)} the text ${text}; --null ${shellWord(text)} reads it as null`;
 }
 
 function autoNotices(typed: readonly Column[], texts: readonly Column[]): string[] {
@@ -66,12 +94,17 @@ function autoNotices(typed: readonly Column[], texts: readonly Column[]): string
 }
 
 /** What the user should know about a column of texts that an index has, if anything. */
-function indexNotice({ name, looksNumeric }: Column, indexes: SurveyOptions["indexes"]): string | undefined {
+function indexNotice(
+  { name, looksNumeric }: Column,
+  isNested: boolean,
+  indexes: SurveyOptions["indexes"],
+): string | undefined {
   const option = (type: string): string => `--types ${shellWord(`${name}:${type}`)}`;
+  const own = isNested ? nestedPath(name) : [name];
   for (const index of indexes) {
-    const field = parseFields(index.fields).find(({ path }) => path[0] === name);
+    const field = parseFields(index.fields).find(({ path }) => own.every((step, at) => path[at] === step));
     if (field === undefined) continue;
-    if (field.inElement !== undefined || field.path.length > 1) {
+    if (field.inElement !== undefined || field.path.length > own.length) {
       return `the column ${shown(name)} is stored as text, in which the index ${index.name} finds nothing; ${option("json")} reads it as JSON`;
     }
     if (looksNumeric) {

@@ -1,0 +1,52 @@
+/**
+ * The JSON that a row of a CSV file becomes: the columns that are not skipped, with their types, and nested by their dots.
+ */
+import { usage } from "../exit.js";
+import { shellWord, shown } from "../output/terminal.js";
+import type { Column } from "./column-types.js";
+
+/** Makes the JSON of a row from its cells by their columns' names. Throws InvalidRecord. */
+export type RowJson = (cells: Readonly<Record<string, string>>) => string;
+
+/** The members of an object: the JSON of each, or the members of an inner object. */
+type Members = Map<string, string | Members>;
+
+/** The names that lead to the field of a column. In a name such as `No.` the dot joins nothing. */
+export function nestedPath(name: string): string[] {
+  const path = name.split(".");
+  return path.includes("") ? [name] : path;
+}
+
+export function rowJsonOf(columns: readonly Column[], isNested: boolean): RowJson {
+  const fields = new Map(
+    columns.map((column) => [column.name, { column, path: isNested ? nestedPath(column.name) : [column.name] }]),
+  );
+  for (const { column, path } of fields.values()) {
+    const outer = path.map((_, at) => path.slice(0, at).join(".")).find((name) => fields.has(name));
+    if (outer === undefined) continue;
+    throw usage(
+      `--nest: ${shown(outer)} cannot be both a column and the object around ${shown(column.name)}; add --skip ${shellWord(outer)}, or rename it with --columns`,
+    );
+  }
+  return (cells) => {
+    const members: Members = new Map();
+    for (const [name, cell] of Object.entries(cells)) {
+      const field = fields.get(name);
+      field?.path
+        .slice(0, -1)
+        .reduce(innerOf, members)
+        .set(field.path.at(-1) as string, field.column.jsonOf(cell));
+    }
+    return jsonOf(members);
+  };
+}
+
+function innerOf(members: Members, name: string): Members {
+  if (!members.has(name)) members.set(name, new Map());
+  return members.get(name) as Members;
+}
+
+function jsonOf(value: string | Members): string {
+  if (typeof value === "string") return value;
+  return `{${Array.from(value, ([name, inner]) => `${JSON.stringify(name)}:${jsonOf(inner)}`).join(",")}}`;
+}
