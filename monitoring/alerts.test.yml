@@ -207,8 +207,9 @@ tests:
       - { series: 'murmur_feed_pages_total{job="murmur", instance="n2", result="failed"}', values: '0+1x30' }
       - { series: 'murmur_feed_pages_total{job="murmur", instance="n1", result="ok"}', values: '0+100x30' }
       - { series: 'murmur_feed_pages_total{job="murmur", instance="n2", result="ok"}', values: '0+100x30' }
-      - { series: 'murmur_feed_pages_total{job="murmur", instance="n1", result="cursor-expired"}', values: '_x10 1x20' }
-      - { series: 'murmur_feed_pages_total{job="murmur", instance="n2", result="cursor-expired"}', values: '1x30' }
+      - { series: 'murmur_feed_pages_total{job="murmur", instance="n1", result="cursor-expired"}', values: '0x10 1x20' }
+      # An old expiry, and a scrape that has failed 15 minutes before the rule is tried.
+      - { series: 'murmur_feed_pages_total{job="murmur", instance="n2", result="cursor-expired"}', values: '1x4 stale 1x24' }
       - { series: 'murmur_pages_total{job="murmur", instance="n1", operation="find", result="timeout"}', values: '0+5x30' }
       - { series: 'murmur_pages_total{job="murmur", instance="n2", operation="find", result="timeout"}', values: '0x30' }
       - { series: 'murmur_pages_total{job="murmur", instance="n1", operation="find", result="ok"}', values: '0+100x30' }

@@ -165,11 +165,8 @@ groups:
           summary: 'Readers of feeds fail at {{ $labels.instance }}'
           description: 'Run `murmur status`. If the `result` of murmur_feed_pages_total is too-many-readers, let programs share readers: docs/feed.md.'
 
-      # The series begins with the first expired cursor, which `increase` does not see.
       - alert: MurmurFeedCursorExpired
-        expr: |
-          increase(murmur_feed_pages_total{result="cursor-expired"}[15m]) > 0
-            or (murmur_feed_pages_total{result="cursor-expired"} > 0 unless murmur_feed_pages_total{result="cursor-expired"} offset 15m)
+        expr: increase(murmur_feed_pages_total{result="cursor-expired"}[15m]) > 0
         labels: { severity: warning }
         annotations:
           summary: 'A reader at {{ $labels.instance }} has lost its place in a feed'

@@ -14,6 +14,7 @@ import { X509Certificate } from "node:crypto";
 import { nearestName } from "../util/text.js";
 import { TokenBucket } from "../util/token-bucket.js";
 import { TransientSet } from "../util/transient-map.js";
+import { checkedUrls, droppedPathsOf } from "./addresses.js";
 import { alterBucket, createBucket, dropBucket, listBuckets } from "./admin/buckets.js";
 import { createIndex, dropIndex, listIndexes } from "./admin/indexes.js";
 import type {
@@ -44,7 +45,6 @@ import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
 import { Watches } from "./feed/shared-reader.js";
-import { shown } from "./json.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
 import { Locks } from "./locks.js";
 import { publish } from "./messaging/publish.js";
@@ -256,6 +256,7 @@ export class MurmurClient {
     const clock = new ClusterClock(world);
     this.shared = {
       knownNodes,
+      droppedPaths: droppedPathsOf(options.nodes),
       clock,
       limits,
       world,
@@ -540,15 +541,6 @@ function checkedLimits(limits: MurmurClientOptions["limits"] = {}): ClientLimits
   return { ...CLIENT_LIMITS, ...Object.fromEntries(given) };
 }
 
-/** The origin of each node's URL, without duplicates. */
-function checkedUrls(nodes: readonly string[]): string[] {
-  if (!Array.isArray(nodes) || nodes.length === 0)
-    throw badRequest("nodes takes a list of one or more addresses, such as ['http://127.0.0.1:8101']");
-  const urls = [...new Set(nodes.map(originOf))];
-  if (new Set(urls.map((url) => new URL(url).protocol)).size === 1) return urls;
-  throw badRequest("nodes: all addresses begin with https://, or all with http://");
-}
-
 function isSecure([url]: readonly string[]): boolean {
   return url?.startsWith("https:") === true;
 }
@@ -563,10 +555,4 @@ function checkedCa(ca: string | Uint8Array | undefined, urls: readonly string[])
   } catch {
     throw badRequest("ca takes the content of a PEM file, such as readFileSync('tls/ca.crt')");
   }
-}
-
-function originOf(node: string): string {
-  const url = URL.canParse(node) ? new URL(node) : undefined;
-  if ((url?.protocol === "http:" || url?.protocol === "https:") && url.hostname !== "") return url.origin;
-  throw badRequest(`a node is an address such as http://127.0.0.1:8101, not ${shown(node)}`);
 }

@@ -40,6 +40,8 @@ export interface InSession {
 
 export interface ClientParts extends Admission {
   readonly knownNodes: KnownNodes;
+  /** By the origin of a node, the path that its address had. */
+  readonly droppedPaths: ReadonlyMap<string, string>;
   readonly learner: RingLearner;
   readonly limits: ClientLimits;
   readonly nodeLimits: NodeLimits;

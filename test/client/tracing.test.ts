@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { type TestContext, test } from "node:test";
 import { inspect } from "node:util";
-import { context as contexts, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
+import { context as contexts, type MeterProvider, metrics, SpanKind, SpanStatusCode, trace } from "@opentelemetry/api";
 import {
   InMemorySpanExporter,
   NodeTracerProvider,
@@ -128,9 +128,16 @@ test("each kind of call has its name and level, and shows no key or value", asyn
     ["changes users", undefined, () => users.changes({ follow: false }).next()],
     ["batch users", "2", () => db.batch({ reads: [item], writes: [{ ...item, value: "secret" }] })],
     ["batch", "ALL", () => db.batch({ reads: [item, { ...item, bucket: "teams" }], r: "ALL" })],
-    ["readTogether users", undefined, () => db.transaction((tx) => tx.get("users", "secret"))],
+    ["transaction", undefined, () => db.transaction((tx) => tx.get("users", "secret"))],
     ["commit users", undefined, () => db.transact({ writes: [{ ...item, value: "secret" }] })],
     ["publish", undefined, () => db.publish("secret", "secret")],
+    ["createBucket orders", undefined, () => db.createBucket("orders")],
+    ["listBuckets", undefined, () => db.listBuckets()],
+    ["alterBucket users", undefined, () => db.alterBucket("users", { ttl: "1h" })],
+    ["dropBucket users", undefined, () => db.dropBucket("users")],
+    ["createIndex users", undefined, () => db.createIndex("users", "byAge", ["age"])],
+    ["listIndexes users", undefined, () => db.listIndexes("users")],
+    ["dropIndex users", undefined, () => db.dropIndex("users", "byAge")],
   ];
   for (const [expected, level, call] of calls) {
     const caller = await inSpan(() => assert.rejects(call(), /secret is wrong/));
@@ -142,6 +149,54 @@ test("each kind of call has its name and level, and shows no key or value", asyn
     assert.deepEqual([status.code, attributes["error.type"]], [SpanStatusCode.ERROR, "bad-request"]);
     assert.doesNotMatch(JSON.stringify([started, attributes, events, status]), /secret|c2VjcmV0/);
   }
+});
+
+test("a transaction has a span around the calls of all its runs", async (context) => {
+  const { db, spans, last, answerWith } = await traced(context);
+  let commits = 0;
+  answerWith(({ body }, response) => {
+    if (String(body).includes('"reads"')) return reply(response, 200, { results: [{ status: 404 }] });
+    if (commits++ === 0) return problem(response, 412, "precondition-failed", { failed: [] });
+    return reply(response, 200, { results: [{ status: 204, context: "AQ" }] });
+  });
+  const caller = await inSpan(() =>
+    db.transaction(async (tx) => tx.put("teams", "red", (await tx.get("users", "ada")).found)),
+  );
+  const whole = last();
+  assert.deepEqual(
+    [whole.name, whole.parentSpanContext?.spanId, whole.attributes["murmurdb.runs"], whole.status.code],
+    ["transaction", caller, 2, SpanStatusCode.UNSET],
+  );
+  const inner = spans().slice(0, -1);
+  assert.deepEqual([...new Set(inner.map(({ name }) => name))], ["readTogether users", "cluster", "commit"]);
+  assert.ok(inner.every(({ parentSpanContext }) => parentSpanContext?.spanId === whole.spanContext().spanId));
+  assert.deepEqual(inner.at(-1)?.attributes["murmurdb.buckets"], ["teams", "users"]);
+});
+
+test("durations go to a provider of metrics that is registered later, without keys", async (context) => {
+  const { users, last, answerWith } = await traced(context, { keys: true });
+  await users.get("ada");
+  const records: { name: string; unit: string; seconds: number; attributes: object }[] = [];
+  const createHistogram = (name: string, { unit }: { unit: string }) => ({
+    record: (seconds: number, attributes: object) => records.push({ name, unit, seconds, attributes }),
+  });
+  metrics.setGlobalMeterProvider({ getMeter: () => ({ createHistogram }) } as unknown as MeterProvider);
+  context.after(() => metrics.disable());
+  answerWith((_asked, response) => problem(response, 400, "bad-request"));
+  await assert.rejects(users.put("ada", 1));
+  const attributes = {
+    "db.system.name": "murmurdb",
+    "db.operation.name": "put",
+    "db.collection.name": "users",
+    "db.response.status_code": "400",
+    "error.type": "bad-request",
+    "server.address": "127.0.0.1",
+    "server.port": last().attributes["server.port"],
+  };
+  assert.deepEqual(
+    records.map((record) => ({ ...record, seconds: record.seconds > 0 })),
+    [{ name: "db.client.operation.duration", unit: "s", seconds: true, attributes }],
+  );
 });
 
 test("keys and values are recorded if asked for, up to a bound", async (context) => {

@@ -50,7 +50,7 @@ export async function createBucket(
   name: string,
   options: CreateBucketOptions,
 ): Promise<AdminResult> {
-  const call = new AdminCall(parts, "createBucket", options, [...FIXED, ...CHANGEABLE]);
+  const call = new AdminCall(parts, "createBucket", name, options, [...FIXED, ...CHANGEABLE]);
   checkBucket(name);
   const { type, cells, writes, replication, coalesce, clientStamps, feed } = options;
   const indexes = Object.entries(options.indexes ?? {});
@@ -77,12 +77,16 @@ export async function createBucket(
 
 export async function listBuckets(parts: ClientParts, options: AdminOptions): Promise<ListedBucket[]> {
   type Answer = { readonly buckets: readonly (Omit<ListedBucket, "name"> & { readonly bucket: string })[] };
-  const { buckets } = await new AdminCall(parts, "listBuckets", options).ask<Answer>("GET", "/v1/buckets", "buckets");
+  const { buckets } = await new AdminCall(parts, "listBuckets", undefined, options).ask<Answer>(
+    "GET",
+    "/v1/buckets",
+    "buckets",
+  );
   return buckets.map(({ bucket, origin, settings }) => ({ name: bucket, origin, settings }));
 }
 
 export async function alterBucket(parts: ClientParts, name: string, options: AlterBucketOptions): Promise<AdminResult> {
-  const call = new AdminCall(parts, "alterBucket", options, [...CHANGEABLE, "reset"]);
+  const call = new AdminCall(parts, "alterBucket", name, options, [...CHANGEABLE, "reset"]);
   checkBucket(name);
   const { feed, reset = [] } = options;
   const query = { ...changeableQuery(call, options), reset: String(reset) || undefined };
@@ -100,7 +104,7 @@ export async function alterBucket(parts: ClientParts, name: string, options: Alt
 }
 
 export async function dropBucket(parts: ClientParts, name: string, options: AdminOptions): Promise<AdminResult> {
-  const call = new AdminCall(parts, "dropBucket", options);
+  const call = new AdminCall(parts, "dropBucket", name, options);
   checkBucket(name);
   const query = await dropQuery(call, name, ({ generation }) => generation);
   try {

@@ -31,7 +31,7 @@ export async function createIndex(
   fields: readonly string[],
   options: CreateIndexOptions,
 ): Promise<AdminResult> {
-  const call = new AdminCall(parts, "createIndex", options, ["wait"]);
+  const call = new AdminCall(parts, "createIndex", bucket, options, ["wait"]);
   checkBucket(bucket);
   checkIndex(call, name, fields);
   checkFlag("createIndex: wait", options.wait);
@@ -70,7 +70,7 @@ export async function listIndexes(
   options: AdminOptions,
 ): Promise<ListedIndex[]> {
   if (bucket !== undefined) checkBucket(bucket);
-  return await indexesOf(new AdminCall(parts, "listIndexes", options), bucket);
+  return await indexesOf(new AdminCall(parts, "listIndexes", bucket, options), bucket);
 }
 
 async function indexesOf(call: AdminCall, only: string | undefined): Promise<ListedIndex[]> {
@@ -87,7 +87,7 @@ export async function dropIndex(
   name: string,
   options: AdminOptions,
 ): Promise<AdminResult> {
-  const call = new AdminCall(parts, "dropIndex", options);
+  const call = new AdminCall(parts, "dropIndex", bucket, options);
   checkBucket(bucket);
   checkIndexName(call.name, name);
   const query = await dropQuery(

@@ -34,6 +34,7 @@ export class AdminCall {
   constructor(
     private readonly parts: ClientParts,
     readonly name: string,
+    private readonly bucket: string | undefined,
     private readonly options: AdminOptions,
     names: readonly string[] = [],
   ) {
@@ -73,9 +74,10 @@ export class AdminCall {
         isIdempotent: false,
         clock: undefined,
       } as const;
+      const subject = { operation: this.name, bucket: this.bucket, keys: [] };
       begin(
         this.parts,
-        { ...what, request, take, onFailed },
+        { ...what, subject, request, take, onFailed },
         { timeoutMs: this.leftMs(), signal: this.options.signal },
       );
     });

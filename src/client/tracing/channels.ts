@@ -6,12 +6,13 @@ import { asBuffer } from "../../util/bytes.js";
 import type { HttpAnswer, HttpRequest } from "../connection/messages.js";
 import { MurmurError } from "../errors.js";
 import type { ClientParts } from "../shared.js";
-import { subjectOf } from "./subject.js";
-import type { TracedAttempt, TracedCall, TracedOutcome } from "./types.js";
+import { type Subject, subjectOf } from "./subject.js";
+import type { TracedAttempt, TracedCall, TracedOutcome, TracedTransaction } from "./types.js";
 
 export const CALL_START = channel("murmurdb:call:start");
 export const CALL_RESEND = channel("murmurdb:call:resend");
 export const CALL_END = channel("murmurdb:call:end");
+export const TRANSACTION = channel("murmurdb:transaction");
 
 /** A value may have megabytes, which no collector of traces takes. */
 export const TEXT_LENGTH_MAX = 1024;
@@ -21,16 +22,24 @@ export function isTraced(): boolean {
   return CALL_START.hasSubscribers || CALL_RESEND.hasSubscribers || CALL_END.hasSubscribers;
 }
 
+/** Lets subscribers wrap a transaction, so that its calls are made in their context. `perform` counts its runs. */
+export function traceTransaction<Result>(perform: (count: { runs: number }) => Promise<Result>): Promise<Result> {
+  const transaction: TracedTransaction = { runs: 0, perform: () => perform(transaction) };
+  TRANSACTION.publish(transaction);
+  return transaction.perform() as Promise<Result>;
+}
+
 export class CallTrace {
   private readonly call: TracedCall & { attempts: TracedAttempt[]; outcome: TracedOutcome | undefined };
 
   /** `request` is that of the first attempt. */
-  constructor(parts: ClientParts, request: HttpRequest, isWrite: boolean) {
-    const { operation, bucket, index, level, items, keys, isFollowing } = subjectOf(request);
+  constructor(parts: ClientParts, request: HttpRequest, isWrite: boolean, subject: Subject = subjectOf(request)) {
+    const { operation, bucket, buckets, index, level, items, keys, isFollowing } = subject;
     const defaults = bucket === undefined ? undefined : parts.knownNodes.consistencyOf(bucket);
     this.call = {
       operation,
       bucket,
+      buckets,
       index,
       level: level === "default" ? defaults?.[isWrite ? "write" : "read"].toString() : level,
       items,

@@ -8,6 +8,7 @@ export interface Subject {
   readonly operation: string;
   readonly keys: string[];
   readonly bucket?: string | undefined;
+  readonly buckets?: readonly string[] | undefined;
   readonly index?: string | undefined;
   /** `default`: the request leaves its level to the bucket. Undefined: it has none. */
   readonly level?: string | undefined;
@@ -49,9 +50,9 @@ function operationOnCells({ method }: HttpRequest, query: URLSearchParams): stri
 function subjectOfItems(route: "batch" | "transaction", { body, isForFeed }: HttpRequest): Subject {
   const { reads = [], writes = [], checks = [], r, w }: ItemsBody = JSON.parse(asBuffer(body as Uint8Array).toString());
   const items = [...reads, ...writes, ...checks];
-  const first = items[0]?.bucket;
+  const buckets = [...new Set(items.map(({ bucket }) => bucket))];
   const common = {
-    bucket: items.every(({ bucket }) => bucket === first) ? first : undefined,
+    ...(buckets.length > 1 ? { buckets } : { bucket: buckets[0] }),
     keys: items.flatMap(({ key }) => key ?? []),
     items: items.length,
   };

@@ -8,6 +8,8 @@ export interface TracedCall {
   readonly operation: string;
   /** Undefined if the call concerns several buckets, or none. */
   readonly bucket: string | undefined;
+  /** The buckets of a batch or a transaction that has several. */
+  readonly buckets?: readonly string[] | undefined;
   /** The index of a query. */
   readonly index: string | undefined;
   /** The consistency level of the call, or else of its bucket if the client has learned it. In a batch, writes decide. */
@@ -28,6 +30,14 @@ export interface TracedCall {
   keys(): string[];
   /** Returns the beginning of the HTTP request, with keys and values, but without headers. */
   text(): string;
+}
+
+/** A call of `db.transaction`, before it begins. */
+export interface TracedTransaction {
+  /** How often its function has been started so far. */
+  readonly runs: number;
+  /** Makes the whole transaction. A subscriber may replace this by a function that calls it. */
+  perform: () => Promise<unknown>;
 }
 
 export interface TracedAttempt {

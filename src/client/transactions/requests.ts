@@ -5,6 +5,7 @@
 import type { ItemAnswer, TransactionAnswer, TransactionRefusalAnswer } from "../../api/answers.js";
 import { utf8 } from "../../util/bytes.js";
 import { withFields } from "../../util/with-fields.js";
+import { withPathNote } from "../addresses.js";
 import { checkFields, idempotencyKeyOf } from "../arguments.js";
 import { learnNow, parsedAnswer, writeRefusalOfOldNode } from "../cluster-call.js";
 import { clockMsOf } from "../cluster-clock.js";
@@ -155,7 +156,8 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
       if (!mayHaveApplied) beginning?.correct(clockMsOf(answered), shared.world.nowMs());
       if (status === 404) {
         const detail = `${node} does not know transactions: upgrade all nodes to the release of this client`;
-        throw new UnavailableError({ code: "unavailable", detail, status, node, mayHaveApplied });
+        const facts = { code: "unavailable", detail, status, node, mayHaveApplied };
+        throw new UnavailableError(withPathNote(facts, answered, shared.droppedPaths));
       }
       const answer: Answer = parsedAnswer(bytes) ?? {};
       if (sent.attempts === 1 && answer.code === "unavailable" && answer.mayHaveApplied === false) {

@@ -12,6 +12,7 @@ import type { CallBounds } from "../operation.js";
 import type { Bucket, KeyOrCell } from "../options.js";
 import { SchemaBucket } from "../schema.js";
 import type { ClientParts } from "../shared.js";
+import { traceTransaction } from "../tracing/channels.js";
 import { expiryOf, siblingOf } from "../values.js";
 import { atMost } from "../waiting.js";
 import { checkedKey, checkedKeys, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
@@ -37,13 +38,14 @@ export async function runTransaction<Result>(
   options: TransactionOptions,
 ): Promise<Result> {
   // For the function of another transaction, this one is under way between its requests too.
-  return await FunctionScope.noteRequest(runUntilCommitted(shared, work, options));
+  return await FunctionScope.noteRequest(traceTransaction((count) => runUntilCommitted(shared, work, options, count)));
 }
 
 async function runUntilCommitted<Result>(
   shared: ClientParts,
   work: (tx: Transaction) => Result | Promise<Result>,
   options: TransactionOptions,
+  count: { runs: number },
 ): Promise<Result> {
   if (typeof work !== "function")
     throw badRequest("transaction takes a function; for lists of writes and checks, call transact");
@@ -54,7 +56,8 @@ async function runUntilCommitted<Result>(
   if (signal?.aborted) throw signal.reason;
   return await withTurn(shared, options, async (turn) => {
     let expected: readonly TransactionKey[] = [];
-    for (let runs = 1; ; runs++) {
+    for (;;) {
+      const runs = ++count.runs;
       const run = new Run(shared, { timeoutMs, signal }, turn, runs >= runsMax);
       // If the outcome of the commit is unknown, this throws, and the function does not run again.
       const outcome = await run.perform(work, expected);

@@ -1,0 +1,46 @@
+/**
+ * The addresses of the option `nodes`. Only their origins count: a proxy that rewrites paths also decodes the keys in them.
+ */
+import type { HttpOutcome } from "./connection/messages.js";
+import { badRequest, type ErrorFacts } from "./errors.js";
+import { shown } from "./json.js";
+import { warnOnce } from "./option-checks.js";
+import { parsedProblem } from "./retry.js";
+
+/** The origin of each node's URL, without duplicates. */
+export function checkedUrls(nodes: readonly string[]): string[] {
+  if (!Array.isArray(nodes) || nodes.length === 0)
+    throw badRequest("nodes takes a list of one or more addresses, such as ['http://127.0.0.1:8101']");
+  const urls = [...new Set(nodes.map(originOf))];
+  if (new Set(urls.map((url) => new URL(url).protocol)).size === 1) return urls;
+  throw badRequest("nodes: all addresses begin with https://, or all with http://");
+}
+
+function originOf(node: string): string {
+  const url = URL.canParse(node) ? new URL(node) : undefined;
+  if ((url?.protocol === "http:" || url?.protocol === "https:") && url.hostname !== "") return url.origin;
+  throw badRequest(`a node is an address such as http://127.0.0.1:8101, not ${shown(node)}`);
+}
+
+/** The paths that valid addresses have, by their origins. Each gets a warning, since earlier releases took them too. */
+export function droppedPathsOf(nodes: readonly string[]): Map<string, string> {
+  const urls = nodes.map((node) => new URL(node)).filter(({ pathname }) => pathname !== "/");
+  for (const { origin, pathname } of urls) warnOnce(pathNote(origin, pathname), () => "");
+  return new Map(urls.map(({ origin, pathname }) => [origin, pathname]));
+}
+
+function pathNote(origin: string, path: string): string {
+  return `the client ignores the path ${path} of ${origin}${path}, and asks ${origin}/v1/; give each node a host or port of its own`;
+}
+
+/** Names the ignored path as the likely cause, if something else than a node has answered at its origin. */
+export function withPathNote<Facts extends ErrorFacts>(
+  facts: Facts,
+  outcome: HttpOutcome,
+  droppedPaths: ReadonlyMap<string, string>,
+): Facts {
+  const { node = "" } = facts;
+  const path = droppedPaths.get(node);
+  if (path === undefined || outcome.kind !== "answer" || parsedProblem(outcome.body).code !== undefined) return facts;
+  return { ...facts, detail: `${node} answered ${outcome.status}: ${pathNote(node, path)}` };
+}
