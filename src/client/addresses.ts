@@ -1,6 +1,7 @@
 /**
  * The addresses of the option `nodes`. Only their origins count: a proxy that rewrites paths also decodes the keys in them.
  */
+import { X509Certificate } from "node:crypto";
 import type { HttpOutcome } from "./connection/messages.js";
 import { badRequest, type ErrorFacts } from "./errors.js";
 import { shown } from "./json.js";
@@ -14,6 +15,25 @@ export function checkedUrls(nodes: readonly string[]): string[] {
   const urls = [...new Set(nodes.map(originOf))];
   if (new Set(urls.map((url) => new URL(url).protocol)).size === 1) return urls;
   throw badRequest("nodes: all addresses begin with https://, or all with http://");
+}
+
+function isSecure([url]: readonly string[]): boolean {
+  return url?.startsWith("https:") === true;
+}
+
+export function checkedCa(
+  ca: string | Uint8Array | undefined,
+  urls: readonly string[],
+): string | Uint8Array | undefined {
+  if (ca === undefined) return undefined;
+  if (!isSecure(urls)) throw badRequest("ca is for TLS, but the addresses of the nodes begin with http://");
+  try {
+    // node:tls takes any text, and then trusts nobody.
+    new X509Certificate(ca);
+    return ca;
+  } catch {
+    throw badRequest("ca takes the content of a PEM file, such as readFileSync('tls/ca.crt')");
+  }
 }
 
 function originOf(node: string): string {

@@ -85,13 +85,14 @@ function checkAction(write: AnyWrite, concerns: Concerns, place: string): void {
 }
 
 function checkDelete(write: AnyWrite, place: string): void {
-  const extra = (["contentType", "ttl"] as const).find((name) => write[name] !== undefined);
+  const extra = (["contentType", "ttl", "expiresAt"] as const).find((name) => write[name] !== undefined);
   if (extra !== undefined) throw badRequest(`${place}.${extra}: a delete has none`);
 }
 
 /** The options of puts that an `op` cannot follow. */
 const NOT_OF_OPS = [
   { name: "ttl", meaning: "expiry", reason: "counters, sets and maps do not expire" },
+  { name: "expiresAt", meaning: "expiry", reason: "counters, sets and maps do not expire" },
   { name: "stamp", meaning: "stamp", reason: "only nodes give timestamps to the changes of sets and maps" },
   { name: "contentType", meaning: "contentType", reason: "counters, sets and maps are JSON" },
 ] as const;

@@ -4,7 +4,9 @@
 import type {
   Abort,
   BatchFailed,
+  Bucket,
   Consistency,
+  Expiring,
   GetResult,
   LevelOptions,
   MapEdit,
@@ -16,7 +18,7 @@ import type {
 
 /** A `get` in a batch: the key, or the cell, to read. */
 export interface BatchRead {
-  /** The name of the bucket. */
+  /** The name of the bucket, or the bucket itself, whose type and schema then apply. */
   readonly bucket: string;
   /** The key in that bucket. */
   readonly key: string;
@@ -25,7 +27,7 @@ export interface BatchRead {
 }
 
 /** A `put` in a batch, with its options. */
-export interface BatchPut extends BatchRead {
+export interface BatchPut extends BatchRead, Expiring {
   /** A string is stored as text, a Uint8Array as bytes, anything else as JSON. */
   readonly value: unknown;
   /** The content type to store. */
@@ -146,3 +148,41 @@ export interface SingleBatchResult<Value = unknown> extends BatchResult<Value> {
   /** One result for each of `reads`, whose `value` is defined if it was `found`. */
   readonly reads: readonly (Narrowed<Exclude<BatchReadResult<Value>, BatchFailed>, Value> | BatchFailed)[];
 }
+
+/**
+ * An item whose bucket is `Given`: a name, or a bucket itself. A function that stands in for `batch` or `transact` gets no
+ * `Given`, and sees names, as in earlier releases.
+ */
+export type InBucket<Item, Given> = Omit<Item, "bucket" | "value"> & {
+  readonly bucket: unknown extends Given ? string : Given extends string | Bucket ? Given : never;
+};
+
+/** Such an item with a value of the type that its bucket takes. */
+export type PutInBucket<Put, Given> = InBucket<Put, Given> & {
+  readonly value: [Given] extends [Bucket<infer _Value, infer Input>] ? Input : unknown;
+};
+
+/** The bucket of each item of a list. */
+export type Buckets = readonly unknown[];
+export type AnyBuckets = (string | Bucket)[];
+
+/** A batch of such items. The empty tuple makes TypeScript tell the items of a literal list apart. */
+export interface TypedBatch<Read extends Buckets, Written extends Buckets>
+  extends Omit<BatchOptions, "reads" | "writes"> {
+  readonly reads?: { readonly [At in keyof Read]: InBucket<BatchRead, Read[At]> } | readonly [] | undefined;
+  readonly writes?: { readonly [At in keyof Written]: TypedWrite<Written[At]> } | readonly [] | undefined;
+}
+
+type TypedWrite<Given> = PutInBucket<BatchPut, Given> | InBucket<BatchDelete, Given> | InBucket<BatchChange, Given>;
+
+/** `Result`, in which each read has the type of its bucket, if any bucket has one. */
+export type TypedResult<Result, Read extends Buckets, IsSingle = false> = { [At in keyof Read]: unknown } extends {
+  [At in keyof Read]: ValueOf<Read[At]>;
+}
+  ? Result
+  : Pick<BatchResult, "writes"> & {
+      readonly reads: { readonly [At in keyof Read]: ReadOf<ValueOf<Read[At]>, IsSingle> };
+    };
+
+type ValueOf<Given> = Given extends Bucket<infer Value, infer _Input> ? Value : unknown;
+type ReadOf<Value, IsSingle> = (IsSingle extends true ? SingleBatchResult<Value> : BatchResult<Value>)["reads"][number];

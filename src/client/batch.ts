@@ -14,7 +14,7 @@ import {
   idempotencyOptionOf,
   isCreation,
   levelsOf,
-  ttlOf,
+  ttlIn,
   versionOf,
 } from "./arguments.js";
 import type { AnyWrite } from "./batch-checks.js";
@@ -283,7 +283,7 @@ function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, plac
   if (!isNothing(op)) return { bucket, key, sort, op, context, idempotencyKey, ifAbsent, ifVersion, fence };
   const { bytes, contentType } = encodeInPlace(write.value, write.contentType, `${place}.value`);
   const value = asBuffer(bytes).toString("base64");
-  const ttl = ttlOf(write.ttl);
+  const ttl = ttlIn(write);
   return { bucket, key, sort, value, contentType, ttl, context, stamp, idempotencyKey, ifAbsent, ifVersion, fence };
 }
 

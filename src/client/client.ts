@@ -10,11 +10,10 @@
  * It retries what is safe to retry, sends a slow read to a second node, and avoids nodes that do not answer.
  */
 
-import { X509Certificate } from "node:crypto";
 import { nearestName } from "../util/text.js";
 import { TokenBucket } from "../util/token-bucket.js";
 import { TransientSet } from "../util/transient-map.js";
-import { checkedUrls, droppedPathsOf } from "./addresses.js";
+import { checkedCa, checkedUrls, droppedPathsOf } from "./addresses.js";
 import { alterBucket, createBucket, dropBucket, listBuckets } from "./admin/buckets.js";
 import { createIndex, dropIndex, listIndexes } from "./admin/indexes.js";
 import type {
@@ -37,8 +36,17 @@ import {
 } from "./arguments.js";
 import { runBatch } from "./batch.js";
 import { checkedBatch } from "./batch-checks.js";
-import type { BatchOptions, BatchResult, SingleBatchResult } from "./batch-types.js";
+import type {
+  AnyBuckets,
+  BatchOptions,
+  BatchResult,
+  Buckets,
+  SingleBatchResult,
+  TypedBatch,
+  TypedResult,
+} from "./batch-types.js";
 import { ClientBucket } from "./bucket.js";
+import { checkOwnLevels, withBucketNames } from "./bucket-objects.js";
 import { CallQueue } from "./call-turns.js";
 import { learnNow } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
@@ -83,6 +91,7 @@ import type {
   TransactionOptions,
   TransactOptions,
   TransactResult,
+  TypedTransactItems,
 } from "./transactions/types.js";
 import { type ClientWorld, REAL_WORLD } from "./world.js";
 
@@ -111,6 +120,15 @@ export type {
   BatchWriteResult,
   SingleBatchResult,
 } from "./batch-types.js";
+export type {
+  BucketType,
+  CellType,
+  ConsistencyLevel,
+  ErrorCode,
+  ReplicaRole,
+  ReplicaState,
+  WritesMode,
+} from "./closed-sets.js";
 export type { EditOptions, HasResult } from "./collection-types.js";
 export {
   BadRequestError,
@@ -222,6 +240,8 @@ declare global {
     readonly asyncDispose: unique symbol;
   }
 }
+
+type BatchSettings = Omit<BatchOptions, "reads" | "writes">;
 
 /** A call also checks whether to refresh the ring or to probe a node, but at most once in this time. */
 const CHECK_INTERVAL_MS = 20;
@@ -387,23 +407,38 @@ export class MurmurClient {
    *       writes: [{ bucket: 'users', key: 'eve', value: { name: 'Eve' } }],
    *     })
    */
-  batch<Value = unknown>(
+  batch<Value = unknown, _Read extends Buckets = AnyBuckets, _Written extends Buckets = AnyBuckets>(
     items: Single<BatchOptions>,
-    options?: Omit<BatchOptions, "reads" | "writes">,
+    options?: BatchSettings,
   ): Promise<SingleBatchResult<Value>>;
-  batch<Value = unknown>(
+  batch<Value = unknown, _Read extends Buckets = AnyBuckets, _Written extends Buckets = AnyBuckets>(
     items: BatchOptions,
-    options: Single<Omit<BatchOptions, "reads" | "writes">>,
+    options: Single<BatchSettings>,
   ): Promise<SingleBatchResult<Value>>;
-  batch<Value = unknown>(
+  batch<Value = unknown, _Read extends Buckets = AnyBuckets, _Written extends Buckets = AnyBuckets>(
     items: BatchOptions,
-    options?: Omit<BatchOptions, "reads" | "writes">,
+    options?: BatchSettings,
   ): Promise<BatchResult<Value>>;
-  async batch<Value>(
-    items: BatchOptions,
-    options?: Omit<BatchOptions, "reads" | "writes">,
-  ): Promise<BatchResult<Value>> {
-    return runBatch(this.shared, checkedBatch(items, options)) as Promise<BatchResult<Value>>;
+  // Items that only name their buckets meet the signatures above, as in earlier releases. All have the same type
+  // parameters, for the reason that bucket-types.ts gives.
+  batch<Value = unknown, Read extends Buckets = AnyBuckets, Written extends Buckets = AnyBuckets>(
+    items: Single<TypedBatch<Read, Written>>,
+    options?: BatchSettings,
+  ): Promise<TypedResult<SingleBatchResult<Value>, Read, true>>;
+  batch<Value = unknown, Read extends Buckets = AnyBuckets, Written extends Buckets = AnyBuckets>(
+    items: TypedBatch<Read, Written>,
+    options: Single<BatchSettings>,
+  ): Promise<TypedResult<SingleBatchResult<Value>, Read, true>>;
+  batch<Value = unknown, Read extends Buckets = AnyBuckets, Written extends Buckets = AnyBuckets>(
+    items: TypedBatch<Read, Written>,
+    options?: BatchSettings,
+  ): Promise<TypedResult<BatchResult<Value>, Read>>;
+  async batch(items: object, options?: BatchSettings): Promise<BatchResult> {
+    return withBucketNames(this.shared, items, ["reads", "writes"], (named: BatchOptions) => {
+      const batch = checkedBatch(named, options);
+      if (named !== items) checkOwnLevels(this.shared, items, levelsOf(batch, NO_LEVELS));
+      return runBatch(this.shared, batch);
+    });
   }
 
   /**
@@ -431,8 +466,18 @@ export class MurmurClient {
    *       checks: [{ bucket: 'teams', key: 'red', version }],
    *     })
    */
-  transact(items: TransactItems, options: TransactOptions = {}): Promise<TransactResult> {
-    return transact(this.shared, items, options);
+  transact<_Written extends Buckets, _Checked extends Buckets>(
+    items: TransactItems,
+    options?: TransactOptions,
+  ): Promise<TransactResult>;
+  transact<Written extends Buckets, Checked extends Buckets>(
+    items: TypedTransactItems<Written, Checked>,
+    options?: TransactOptions,
+  ): Promise<TransactResult>;
+  async transact(items: object, options: TransactOptions = {}): Promise<TransactResult> {
+    return await withBucketNames(this.shared, items, ["writes", "checks"], (named: TransactItems) =>
+      transact(this.shared, named, options),
+    );
   }
 
   /**
@@ -539,20 +584,4 @@ function checkedLimits(limits: MurmurClientOptions["limits"] = {}): ClientLimits
     if (/Ms(Max|Min)?$/.test(name)) checkedTimer(`limits.${name}`, value);
   }
   return { ...CLIENT_LIMITS, ...Object.fromEntries(given) };
-}
-
-function isSecure([url]: readonly string[]): boolean {
-  return url?.startsWith("https:") === true;
-}
-
-function checkedCa(ca: string | Uint8Array | undefined, urls: readonly string[]): string | Uint8Array | undefined {
-  if (ca === undefined) return undefined;
-  if (!isSecure(urls)) throw badRequest("ca is for TLS, but the addresses of the nodes begin with http://");
-  try {
-    // node:tls takes any text, and then trusts nobody.
-    new X509Certificate(ca);
-    return ca;
-  } catch {
-    throw badRequest("ca takes the content of a PEM file, such as readFileSync('tls/ca.crt')");
-  }
 }

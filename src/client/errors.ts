@@ -1,6 +1,7 @@
 /**
  * The errors of the client. Each says in `mayHaveApplied` whether its write may have been applied.
  */
+import type { ErrorCode } from "./closed-sets.js";
 import { FunctionScope } from "./function-scope.js";
 
 /** The fields of an error. Most of them come from the problem+json of a node. */
@@ -22,7 +23,7 @@ export class MurmurError extends Error {
   // Each class says its name, because bundlers shorten the names of classes.
   override name = "MurmurError";
   /** The kind of error as a word for programs to compare, such as `unavailable` or `timeout`. */
-  readonly code: string;
+  readonly code: ErrorCode | (string & {});
   /** A sentence that explains the error to people. Its words may change between releases. */
   readonly detail: string;
   /** The HTTP status, if a node answered. */

@@ -98,6 +98,20 @@ function lossInFields(object: object, above?: object[]): string | undefined {
   return undefined;
 }
 
+/** The place and class of the first part that is stored, but read back as something else: `.at is of the class Date`. */
+export function instanceIn(value: unknown, seen = new Set<object>()): string | undefined {
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value) || seen.has(value)) return undefined;
+  seen.add(value);
+  // The plain objects of another realm have another prototype, which is also the last one.
+  const isPlain = Array.isArray(value) || Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+  if (!isPlain) return ` is of the class ${value.constructor?.name}`;
+  for (const [name, inner] of Array.isArray(value) ? value.entries() : Object.entries(value)) {
+    const found = instanceIn(inner, seen);
+    if (found !== undefined) return stepTo(name) + found;
+  }
+  return undefined;
+}
+
 /** A field or an index as a part of a place: `.price`, `["list price"]` or `[0]`. */
 export function stepTo(name: unknown): string {
   return typeof name === "string" && /^[\p{L}_$][\p{L}\p{N}_$]*$/u.test(name) ? `.${name}` : `[${shown(name)}]`;

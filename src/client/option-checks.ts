@@ -50,11 +50,11 @@ const DELETE: Names<DeleteOptions> = { ...CHANGE, stamp: true, version: true, if
 const READING = { hedge: true, readRepair: true, mend: true, merge: true, single: true } as const;
 const GET: Names<GetOptions> = { ...CELL, ...READING };
 const GET_MANY: Names<GetManyOptions> = { ...CALL, ...READING };
-const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, ttl: true, fence: true };
+const UPDATE: Names<UpdateOptions> = { ...CELL, contentType: true, ttl: true, expiresAt: true, fence: true };
 const CREATE: Names<CreateOptions> = { ...UPDATE, idempotencyKey: true };
 const COMPARE: Names<CompareOptions & Pick<DeleteOptions, "ifVersion">> = { ...CREATE, version: true, ifVersion: true };
 const LOCK: Names<LockOptions> = { ttl: true, waitMs: true, signal: true };
-const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true, ifAbsent: true };
+const PUT: Names<PutOptions> = { ...DELETE, contentType: true, ttl: true, expiresAt: true, ifAbsent: true };
 const CELLS: Names<CellSelection> = { from: true, to: true, prefix: true, ...CALL };
 const CELL_PAGE: Names<DeleteCellsOptions> = { ...CELLS, limit: true };
 const RANGE: Names<RangeOptions> = { ...CELL_PAGE, reverse: true, single: true };
@@ -100,6 +100,7 @@ const WRITE_ITEM: Names<BatchPut & BatchDelete & BatchChange> = {
   op: true,
   contentType: true,
   ttl: true,
+  expiresAt: true,
   context: true,
   idempotencyKey: true,
   stamp: true,

@@ -56,7 +56,10 @@ const RULES = [
   ["fence", { names: "fence fencingtoken" }],
   [
     "expiry",
-    { names: "ttl ex px exat pxat keepttl usingttl maxage lifetime", pattern: /^(p?expir|ttl|time_?to_?live)/i },
+    {
+      names: "ttl expiresat ex px exat pxat keepttl usingttl maxage lifetime",
+      pattern: /^(p?expir|ttl|time_?to_?live)/i,
+    },
   ],
   ["stamp", { names: "stamp timestamp usingtimestamp writetime" }],
   ["context", { names: "context vclock causalcontext" }],

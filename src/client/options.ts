@@ -4,6 +4,7 @@
  * They use no types of any library, so that the package type-checks wherever it is installed.
  */
 
+import type { ConsistencyLevel, ReplicaRole, ReplicaState } from "./closed-sets.js";
 import type { MapFields } from "./collection-types.js";
 import type { MurmurError, Sibling } from "./errors.js";
 import type { ClientLimits } from "./limits.js";
@@ -12,10 +13,7 @@ import type { ClientLimits } from "./limits.js";
  * How many replicas must answer: `ONE`, `TWO`, `THREE`, `QUORUM`, `ALL`, `LOCAL_ONE`, `LOCAL_QUORUM`, `EACH_QUORUM`,
  * for writes also `ANY`, in upper or lower case; or a number. Default: the consistency level of the bucket.
  */
-export type Consistency = LevelName | (string & {}) | number;
-
-/** Editors propose these names. Any text compiles, because a level may come from a setting. */
-type LevelName = "ANY" | "ONE" | "TWO" | "THREE" | "QUORUM" | "ALL" | "LOCAL_ONE" | "LOCAL_QUORUM" | "EACH_QUORUM";
+export type Consistency = ConsistencyLevel | (string & {}) | number;
 
 /** The consistency levels of a call. As options of a client or a bucket, they are the default of its calls. */
 export interface LevelOptions {
@@ -52,7 +50,7 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly coalesceMs?: number | undefined;
   /** Other limits of the client by name, such as `{ socketsMax: 16 }`. */
   readonly limits?: { readonly [Name in keyof ClientLimits]?: number | undefined } | undefined;
-  /** @internal For the command `murmur`: send requests to `nodes` alone, and to no address that they name. */
+  /** Send requests to `nodes` alone, and to no address that they name, as ports for administration need it. */
   readonly onlyGivenNodes?: boolean | undefined;
   /** @internal For the command `murmur`: further headers of each request to the node at this address. */
   readonly headersFor?: ((url: string) => Readonly<Record<string, string>>) | undefined;
@@ -194,8 +192,17 @@ export interface DeleteOptions extends CellOptions {
   readonly fence?: number | undefined;
 }
 
+/** The option of each write that takes a `ttl`. */
+export interface Expiring {
+  /**
+   * In place of `ttl`, when the value expires: a Date, its ISO text, or milliseconds since 1970. The client sends the time
+   * that is left by its own clock. A time that has passed lets the value expire at once.
+   */
+  readonly expiresAt?: Date | string | number | undefined;
+}
+
 /** Options of `update`. `timeoutMs` is for each of its requests; one that fails for a transient reason gets three tries. */
-export interface UpdateOptions extends CellOptions {
+export interface UpdateOptions extends CellOptions, Expiring {
   /** The content type to store, as for `put`. Without it, `update` keeps the content type that it has read. */
   readonly contentType?: string | undefined;
   /** The new value expires after this time, or never with `none`. With `keep`, it expires when the old one would have. */
@@ -265,7 +272,7 @@ type FullSignal = typeof globalThis extends { AbortSignal: { prototype: infer Si
 export type Leader = Pick<Lock, "token" | "signal">;
 
 /** Options of `put`. */
-export interface PutOptions extends DeleteOptions {
+export interface PutOptions extends DeleteOptions, Expiring {
   /** The content type to store. A string and bytes are stored as they are, anything else as JSON. */
   readonly contentType?: string | undefined;
   /**
@@ -385,9 +392,9 @@ export interface Replica {
   /** How many milliseconds the replica took to answer. Undefined if it had not answered yet. */
   readonly ms: number | undefined;
   /** The part that the replica had in the request: `first`, `hedge`, `self` or `late`. */
-  readonly role: string;
+  readonly role: ReplicaRole | (string & {});
   /** What the replica's answer showed: `same`, `behind` (and repaired), `failed` or `pending`. */
-  readonly state: string;
+  readonly state: ReplicaState | (string & {});
 }
 
 /** The result of `get`. */

@@ -4,7 +4,8 @@
 import { ClientBucket } from "./bucket.js";
 import { BadRequestError, badRequest } from "./errors.js";
 import { FunctionScope } from "./function-scope.js";
-import { shown, stepTo } from "./json.js";
+import { instanceIn, shown, stepTo } from "./json.js";
+import { warnOnce } from "./option-checks.js";
 import type {
   CompareOptions,
   CompareResult,
@@ -20,6 +21,9 @@ import type { ClientParts } from "./shared.js";
 
 /** A long list may have an issue for each element. The message names the first ones, and the error's `cause` has all. */
 const NAMED_ISSUES_MAX = 5;
+
+export const EDITS_REFUSAL =
+  "a schema cannot validate the changes of counters, sets and maps: call db.bucket without one";
 
 export class SchemaBucket extends ClientBucket {
   constructor(
@@ -43,6 +47,11 @@ export class SchemaBucket extends ClientBucket {
   withValid<Result>(key: string, value: unknown, use: (valid: unknown) => Result): Result | Promise<Result> {
     const goOn = (result: SchemaResult<unknown>): Result => {
       if (result.issues) throw schemaError(this.name, key, result.issues);
+      const instance = instanceIn(result.value);
+      if (instance !== undefined) {
+        const remedy = `: value${instance}. Reads return plain JSON despite their type, and update passes that to the schema; let the schema output JSON, as z.iso.datetime() does`;
+        warnOnce(`the schema of ${this.name} has an output that JSON cannot keep`, () => remedy);
+      }
       return use(result.value);
     };
     const result = this.schema["~standard"].validate(value);
@@ -85,7 +94,7 @@ export class SchemaBucket extends ClientBucket {
 
 /** The client never sees the value that such an edit leads to before it is stored. */
 async function refuseEdit(): Promise<never> {
-  throw badRequest("a schema cannot validate the changes of counters, sets and maps: call db.bucket without one");
+  throw badRequest(EDITS_REFUSAL);
 }
 
 function schemaError(bucket: string, key: string, issues: readonly SchemaIssue[]): BadRequestError {

@@ -97,9 +97,7 @@ test("what cannot be a schema, or cannot be validated, is refused", async () => 
 });
 
 test("a bucket in the wrong place is refused with a remedy", async () => {
-  const item = { bucket: shop as never, key: "a", value: 1 };
-  await assert.rejects(db.batch({ writes: [item] }), /bucket\.name/);
-  await assert.rejects(db.transact({ writes: [item] }), /writes\[0\].*bucket\.name/);
+  await assert.rejects(db.describeBucket(shop as never), /bucket\.name/);
   await assert.rejects(shop.keys({ prefix: 1n as never }), /prefix is a string, not this BigInt/);
   assert.throws(() => shop.index(shop.index("byPrice") as never), /name of an index/);
   await using other = new MurmurClient({ nodes: [node.url] });

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type * as Client from "../../src/client/client.js";
 import type { LEVEL_NAMES } from "../../src/core/config/limits.js";
+import { BUILT_TYPES, CELL_TYPES } from "../../src/core/crdt/registry.js";
 import type { ClusterOptions } from "../../src/testing/start-cluster.js";
 
 /** The names of the optional fields that refuse undefined with `exactOptionalPropertyTypes`. */
@@ -38,7 +39,18 @@ type Proposed<Union> = Union extends string ? (string extends Union ? never : Un
 
 true satisfies [Strict<AllOptions>] extends [never] ? true : false;
 true satisfies (typeof LEVEL_NAMES)[number] extends Proposed<Client.Consistency> ? true : false;
+true satisfies Client.ErrorCode extends Proposed<Client.MurmurError["code"]> ? true : false;
+true satisfies Client.BucketType extends Proposed<Client.CreateBucketOptions["type"]> ? true : false;
 ({ buckets: { jobs: { type: "register", writes: "agreed" } } }) satisfies ClusterOptions;
+
+test("the unions of types have the words that nodes take", () => {
+  const cells: Record<Client.CellType, 0> = { register: 0, siblings: 0, counter: 0, set: 0, map: 0 };
+  const types: Record<Client.BucketType, 0> = { ...cells, row: 0, redis: 0 };
+  assert.deepEqual(
+    [Object.keys(cells).sort(), Object.keys(types).sort()],
+    [CELL_TYPES.toSorted(), BUILT_TYPES.toSorted()],
+  );
+});
 
 test("projects that do not read exports find the same types as those that require the package", () => {
   const { exports, types, typesVersions } = JSON.parse(

@@ -35,7 +35,8 @@ const PLAIN_FORMS: readonly (readonly [RegExp, string])[] = [
   [/\bPick<\w+, "(\w+)">/g, "{ $1 }"],
   [/\b(?:Abort|FullSignal)\b/g, "AbortSignal"],
   [/\bSchema\b/g, "StandardSchema"],
-  [/\bLevelName \| /g, ""],
+  [/\b(?:ConsistencyLevel|ErrorCode|ReplicaRole|ReplicaState) \| /g, ""],
+  [/\b(BucketType|CellType|WritesMode) \| string/g, "$1"],
   [/\bReturn\b/g, '"minimal" | "representation"'],
   [/\{ \[Name in keyof ClientLimits\].*\}/g, "Record<string, number>"],
 ];
@@ -100,7 +101,7 @@ class ClientPage {
 
   /** Overloads only narrow the types, so the section shows one signature, with the options of all. */
   private method(heading: string, overloads: readonly Member[]): string[] {
-    const general = overloads.map(({ code }) => code).filter((code) => !code.includes("Single<"));
+    const general = overloads.map(({ code }) => code).filter((code) => !/\b(Single|Typed\w+)</.test(code));
     const code = general.find((each) => each.includes("options?")) ?? general[0] ?? "";
     const signature = heading + plain(code.replace(/^\w+(<.*?>(?=\())?/, "").replace(OPTIONS, ""));
     // The items of a batch may stand in one object with its options.

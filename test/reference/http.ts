@@ -34,7 +34,7 @@ function rowOf(method: string, path: string, { summary, description = "", parame
 }
 
 export function errorsTable(): string {
-  const comments = commentsIn("src/api/problem.ts");
+  const comments = commentsIn("src/api/problem-codes.ts");
   const rows = Object.entries(PROBLEMS)
     .sort(([, one], [, other]) => one.status - other.status)
     .map(([code, { status, title }]) => [String(status), `\`${code}\``, comments.get(code) ?? `${title}.`]);

@@ -1,6 +1,7 @@
 /**
  * The public types of the calls that create, list, change and drop buckets and indexes.
  */
+import type { BucketType, CellType, WritesMode } from "../closed-sets.js";
 import type { Abort, Consistency } from "../options.js";
 
 /** Options of the calls that manage buckets and indexes. An option that such a call does not know is refused. */
@@ -42,11 +43,11 @@ export interface BucketHedge {
 /** Options of `createBucket`: the settings of a bucket in cluster.yaml, except `merge`. */
 export interface CreateBucketOptions extends ChangeableSettings {
   /** `register`, which is the default, `siblings`, `counter`, `set`, `map`, `row` or `redis`. */
-  readonly type?: string | undefined;
+  readonly type?: BucketType | (string & {}) | undefined;
   /** The type of the cells, in a bucket of type `row`. */
-  readonly cells?: string | undefined;
+  readonly cells?: CellType | (string & {}) | undefined;
   /** With `agreed`, each write is decided by consensus, as conditions, locks and transactions need it. */
-  readonly writes?: string | undefined;
+  readonly writes?: WritesMode | (string & {}) | undefined;
   /** The number of replicas, or one for each datacenter. Another bucket must have this replication already. */
   readonly replication?: number | Readonly<Record<string, number>> | undefined;
   /** How long increments of counters wait for others: milliseconds, or a duration such as `5ms`. */

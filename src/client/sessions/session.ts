@@ -20,6 +20,9 @@ import { SESSION_CALLS, type Session, type SessionBucket, type SessionOptions } 
 const TTL_MS = 3_600_000;
 const TTL_MS_MAX = 365 * 24 * TTL_MS;
 
+/** Batches and transactions refuse these by name: they would leave the session without a sign. */
+export const SESSION_BUCKETS = new WeakSet<object>();
+
 export class ClientSession implements Session {
   private readonly shared: ClientParts;
   private readonly keys: SeenKeys;
@@ -42,7 +45,9 @@ export class ClientSession implements Session {
     const { schema } = options;
     const whole = schema === undefined ? new ClientBucket(shared, name, 0) : new SchemaBucket(shared, name, schema);
     const calls = SESSION_CALLS.map((call) => [call, whole[call].bind(whole)]);
-    return { name, ...Object.fromEntries(calls) };
+    const bucket = { name, ...Object.fromEntries(calls) };
+    SESSION_BUCKETS.add(bucket);
+    return bucket;
   }
 
   token(): string {

@@ -6,7 +6,7 @@
 import type { ValueAnswer } from "../../api/answers.js";
 import { asBuffer } from "../../util/bytes.js";
 import { withFields } from "../../util/with-fields.js";
-import { checkBucket, checkFields, checkKey, hasNoVersion, ttlOf, versionOf } from "../arguments.js";
+import { checkBucket, checkFields, checkKey, hasNoVersion, ttlIn, versionOf } from "../arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
 import type { KeyOrCell } from "../options.js";
 import { encodeInPlace } from "../values.js";
@@ -26,7 +26,7 @@ export interface SentItems {
 }
 
 const CHECK_FIELDS = ["bucket", "key", "sort", "version", "ifVersion", "ifAbsent", "ifExists"];
-const WRITE_FIELDS = [...CHECK_FIELDS, "value", "delete", "contentType", "ttl", "fence"];
+const WRITE_FIELDS = [...CHECK_FIELDS, "value", "delete", "contentType", "ttl", "expiresAt", "fence"];
 
 export function encodeItems(items: TransactItems): SentItems {
   checkFields("the transaction", items, ["writes", "checks"]);
@@ -69,18 +69,26 @@ function encodeCheck(check: TransactionCheck, place: string, names: readonly str
 
 export function encodeWrite(write: TransactionPut | TransactionDelete, place: string): SentWrite {
   const item = encodeCheck(write, place, WRITE_FIELDS);
-  const { value, delete: isDelete, contentType, ttl, fence } = write as Partial<TransactionPut & TransactionDelete>;
+  const {
+    value,
+    delete: isDelete,
+    contentType,
+    ttl,
+    expiresAt,
+    fence,
+  } = write as Partial<TransactionPut & TransactionDelete>;
   if (typeof (isDelete ?? false) !== "boolean") throw badRequest(`${place}.delete takes true or false`);
   if (isDelete === true) {
-    if ([value, contentType, ttl].every((field) => field === undefined)) return { ...item, delete: true, fence };
-    throw badRequest(`${place}: a delete has no value, contentType or ttl`);
+    if ([value, contentType, ttl, expiresAt].every((field) => field === undefined))
+      return { ...item, delete: true, fence };
+    throw badRequest(`${place}: a delete has no value, contentType or expiry`);
   }
   if (value === undefined) throw badRequest(`${place} has no value; give it one, or delete the key`);
   const encoded = encodeInPlace(value, contentType, `${place}.value`);
   return withFields(item, {
     value: asBuffer(encoded.bytes).toString("base64"),
     contentType: encoded.contentType,
-    ttl: ttlOf(ttl),
+    ttl: ttlIn({ ttl, expiresAt }),
     fence,
   });
 }

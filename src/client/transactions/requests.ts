@@ -9,14 +9,14 @@ import { withPathNote } from "../addresses.js";
 import { checkFields, idempotencyKeyOf } from "../arguments.js";
 import { learnNow, parsedAnswer, writeRefusalOfOldNode } from "../cluster-call.js";
 import { clockMsOf } from "../cluster-clock.js";
-import { MurmurError, promised, UnavailableError } from "../errors.js";
+import { badRequest, MurmurError, promised, UnavailableError } from "../errors.js";
 import { coveringKeys, FunctionScope } from "../function-scope.js";
 import { jsonOf } from "../json.js";
 import { begin, type Call, type CallBounds } from "../operation.js";
 import type { ClientParts } from "../shared.js";
 import { withRetries } from "../waiting.js";
 import { checkedKey, encodeItems, type SentItems } from "./items.js";
-import type { TransactItems, TransactionKey, TransactOptions, TransactResult } from "./types.js";
+import type { TransactItems, TransactionKey, TransactionPut, TransactOptions, TransactResult } from "./types.js";
 
 /** What a key holds. All fields are undefined if it has no value. */
 export interface Stored extends Pick<ItemAnswer, "value" | "contentType" | "expiresAt"> {
@@ -94,6 +94,11 @@ export async function transact(
 ): Promise<TransactResult> {
   checkFields("the options of transact", options, ["timeoutMs", "signal", "idempotencyKey"]);
   const sent = encodeItems(items);
+  // Nodes compare the ttl too, and the time that is left differs from call to call.
+  if (typeof options.idempotencyKey === "string" && items.writes?.some((write) => (write as TransactionPut).expiresAt))
+    throw badRequest(
+      "transact: with expiresAt a repetition would not count as the same; beside an idempotencyKey, give ttl",
+    );
   return await FunctionScope.noteWrite(shared, commit(shared, sent, options), (result) =>
     coveringKeys(result?.ok === false ? [] : sent.writes.filter(({ ifAbsent }) => ifAbsent !== true)),
   );

@@ -4,7 +4,7 @@
  */
 import { withFields } from "../../util/with-fields.js";
 import { checkFields } from "../arguments.js";
-import { ClientBucket } from "../bucket.js";
+import { bucketNameOf } from "../bucket-objects.js";
 import { type CallTurn, withTurn } from "../call-turns.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { coveringKeys, FunctionScope } from "../function-scope.js";
@@ -148,7 +148,7 @@ class Run implements Transaction {
   ): Promise<TransactionRead<Value>> {
     checkFields("the options of tx.get", options, ["sort"]);
     const [read] = await this.read<Value>([
-      checkedKey({ bucket: this.bucketName(bucket), key, sort: options.sort }, "tx.get"),
+      checkedKey({ bucket: bucketNameOf(this.shared, bucket, "tx.get"), key, sort: options.sort }, "tx.get"),
     ]);
     return read as TransactionRead<Value>;
   }
@@ -162,13 +162,16 @@ class Run implements Transaction {
     keys: readonly KeyOrCell[],
   ): Promise<TransactionRead<Value>[]> {
     if (!Array.isArray(keys)) throw badRequest("tx.getMany takes a bucket and a list of keys");
-    return await this.read(checkedKeys(this.bucketName(bucket), keys, "tx.getMany"));
+    return await this.read(checkedKeys(bucketNameOf(this.shared, bucket, "tx.getMany"), keys, "tx.getMany"));
   }
 
   put(bucket: string | Bucket, key: string, value: unknown, options: TransactionPutOptions = {}): void {
     this.checkOpen();
-    checkFields("the options of tx.put", options, ["sort", "contentType", "ttl", "fence"]);
-    const address = checkedKey({ bucket: this.bucketName(bucket), key, sort: options.sort }, "tx.put");
+    checkFields("the options of tx.put", options, ["sort", "contentType", "ttl", "expiresAt", "fence"]);
+    const address = checkedKey(
+      { bucket: bucketNameOf(this.shared, bucket, "tx.put"), key, sort: options.sort },
+      "tx.put",
+    );
     const item = { ...options, ...address };
     const encode = (valid: unknown) => encodeWrite(withFields(item, { value: valid }), "tx.put");
     this.write(address, bucket instanceof SchemaBucket ? bucket.withValid(key, value, encode) : encode(value));
@@ -177,15 +180,11 @@ class Run implements Transaction {
   delete(bucket: string | Bucket, key: string, options: TransactionDeleteOptions = {}): void {
     this.checkOpen();
     checkFields("the options of tx.delete", options, ["sort", "fence"]);
-    const write = encodeWrite({ ...options, bucket: this.bucketName(bucket), key, delete: true }, "tx.delete");
+    const write = encodeWrite(
+      { ...options, bucket: bucketNameOf(this.shared, bucket, "tx.delete"), key, delete: true },
+      "tx.delete",
+    );
     this.write(write, write);
-  }
-
-  private bucketName(bucket: string | Bucket): string {
-    if (typeof bucket !== "object") return bucket;
-    if (bucket instanceof ClientBucket && bucket.shared.knownNodes === this.shared.knownNodes) return bucket.name;
-    // The bucket of another client may lie in another cluster.
-    throw badRequest("a transaction takes the name of a bucket, or what db.bucket of the same client has returned");
   }
 
   /** Reads those of the keys that this run has not read yet. Of two concurrent reads of a key, the first answer counts. */

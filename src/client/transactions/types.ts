@@ -1,11 +1,12 @@
 /**
  * The public types of transactions. Like those of options.ts, they use no library's types.
  */
-import type { Abort, Bucket, ForEachKey, KeyList, KeyOrCell, Narrowed } from "../options.js";
+import type { Buckets, InBucket, PutInBucket } from "../batch-types.js";
+import type { Abort, Bucket, Expiring, ForEachKey, KeyList, KeyOrCell, Narrowed } from "../options.js";
 
 /** A key, or a cell, of a bucket with `writes: agreed`. */
 export interface TransactionKey {
-  /** The name of the bucket. */
+  /** The name of the bucket. In the items of `transact`, also the bucket itself, whose type and schema then apply. */
   readonly bucket: string;
   /** The key in that bucket. */
   readonly key: string;
@@ -32,7 +33,7 @@ export interface TransactionDeleteOptions extends Pick<TransactionKey, "sort"> {
 }
 
 /** Options of `tx.put`. */
-export interface TransactionPutOptions extends TransactionDeleteOptions {
+export interface TransactionPutOptions extends TransactionDeleteOptions, Expiring {
   /** The content type to store, as for `put`. */
   readonly contentType?: string | undefined;
   /**
@@ -61,6 +62,14 @@ export interface TransactItems {
   /** The conditions on keys that are not written. */
   readonly checks?: readonly TransactionCheck[] | undefined;
 }
+
+/** The items of `transact`, which may have a bucket itself in place of its name. */
+export interface TypedTransactItems<Written extends Buckets, Checked extends Buckets> {
+  readonly writes?: { readonly [At in keyof Written]: TypedWrite<Written[At]> } | readonly [] | undefined;
+  readonly checks?: { readonly [At in keyof Checked]: InBucket<TransactionCheck, Checked[At]> } | undefined;
+}
+
+type TypedWrite<Given> = PutInBucket<TransactionPut, Given> | InBucket<TransactionDelete, Given>;
 
 /** Options of `transact`. */
 export interface TransactOptions {

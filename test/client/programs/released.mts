@@ -1,6 +1,7 @@
 /** Uses of the client's types that release 0.3.0 accepts. typed.long.ts compiles this program, and nothing runs it. */
 import { type Bucket, type BucketOptions, type GetOptions, type GetResult, type Index, MurmurClient } from "murmurdb/client";
-import type { Transaction, TransactionRead } from "murmurdb/client";
+import type { BatchOptions, BatchResult, TransactItems, Transaction, TransactionRead, TransactResult } from "murmurdb/client";
+import { MurmurError } from "murmurdb/client";
 
 export interface CachedRead<Value> extends GetResult<Value> {
   readonly ageMs: number;
@@ -64,3 +65,37 @@ await db.transaction(async (tx) => {
   const one = await tx.get<{ age: number }>("users", "ada");
   return one.value?.age;
 });
+
+declare const setting: string;
+await db.createBucket("users", { type: setting, cells: setting, writes: setting, consistency: setting });
+export class OwnError extends MurmurError {
+  override readonly code: string = "own";
+}
+export const isOwn = (error: MurmurError) => error.code === "own";
+
+declare const batch: BatchOptions;
+export const names: string[] = [...(batch.reads ?? []), ...(batch.writes ?? [])].map(({ bucket }) => bucket);
+let { reads } = await db.batch({ reads: [{ bucket: "users", key: "ada" }] });
+reads = (await db.batch(batch)).reads;
+export const fifth = reads[4];
+export const ofUsers: BatchResult<string> = await db.batch({ reads: [{ bucket: "users", key: "ada" }] });
+export const named: BatchResult<string> = await db.batch<string>(batch, { single: true });
+export const given: [BatchOptions, TransactItems] = [{} as Parameters<MurmurClient["batch"]>[0], {} as Parameters<MurmurClient["transact"]>[0]];
+export const passing: Pick<MurmurClient, "batch" | "transact"> = {
+  batch: (items: BatchOptions) => db.batch({ ...items, single: true }),
+  transact: (items, more) => db.transact(items, more),
+};
+export const reading: Pick<MurmurClient, "batch" | "transact"> = {
+  batch: async (items) => ({ reads: [], writes: (items.writes ?? []).map(({ bucket }) => ({ ok: true, context: bucket.trim() })) }),
+  transact: async ({ checks = [] }) => ({ ok: false, versions: [], failed: checks }),
+};
+export class Counting extends MurmurClient {
+  override transact(items: TransactItems): Promise<TransactResult> {
+    return super.transact(items);
+  }
+}
+
+declare function parsed<Value>(text: string): Value;
+await db.batch(parsed("{}"), { single: true });
+await db.transact(parsed("{}"));
+export const inAny = <Name extends string>(bucket: Name) => db.transact({ writes: [{ bucket, key: "a", value: 1 }] });

@@ -107,3 +107,28 @@ export async function generic<Value>(tx: Transaction, bucket: Bucket<Value>, val
   await bucket.compareAndSet("a", value, { version: undefined });
   return await bucket.update("a", (old) => old ?? value);
 }
+
+const counts = db.bucket<number>("counts");
+const batched = await db.batch({
+  reads: [{ bucket: products, key: "tea" }, { bucket: counts, key: "tea" }, { bucket: "other", key: "tea" }],
+  writes: [{ bucket: ofZod, key: "tea", value: { price: 4 } }, { bucket: counts, key: "old", delete: true }, { bucket: "other", key: "a", value: 1 }],
+});
+if (batched.reads[0].ok) exactly<Product | undefined>()(batched.reads[0].value);
+if (batched.reads[1].ok) mayBeNumber(batched.reads[1].value);
+await db.batch({ writes: [{ bucket: db.bucket("visits"), key: "a", op: { add: 1 } }, { bucket: db.bucket<number>("n"), key: "a", value: 1 }] });
+const listed = await db.batch({ reads: ["a"].map((key) => ({ bucket: counts, key })) }, { single: true });
+for (const each of listed.reads) if (each.ok && each.found) isNumber(each.value);
+await db.transact({
+  writes: [{ bucket: products, key: "tea", value: { price: 4, state: "new" }, expiresAt: new Date() }, { bucket: counts, key: "tea", value: 1 }],
+  checks: [{ bucket: ofZod, key: "pot", ifAbsent: true }],
+});
+// @ts-expect-error
+await db.transact({ writes: [{ bucket: products, key: "tea", value: 1 }, { bucket: counts, key: "tea", value: 1 }] });
+// @ts-expect-error
+await db.batch({ writes: [{ bucket: products, key: "tea", value: { price: 4, stat: "new" } }] });
+// @ts-expect-error
+await db.batch({ writes: ["a"].map((key) => ({ bucket: counts, key, value: "1" })) });
+// @ts-expect-error
+await db.transact({ writes: [{ bucket: db.session().bucket("products"), key: "tea", value: 1 }] });
+await db.session().bucket("products").put("tea", 1, { expiresAt: new Date() });
+export const inAny = <Value,>(bucket: Bucket<Value>, value: Value) => db.transact({ writes: [{ bucket, key: "a", value }] });
