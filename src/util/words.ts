@@ -20,6 +20,11 @@ export function list(names: readonly string[], most = Number.POSITIVE_INFINITY):
   return shown.length < 2 ? shown.join("") : `${shown.slice(0, -1).join(", ")} and ${shown.at(-1)}`;
 }
 
+/** What it meant for a slow request with this result that a replica has not answered. */
+export function silenceText(result: string): string {
+  return /^([23]\d\d|404|412|OK)$/.test(result) ? "went on without it" : "no answer";
+}
+
 /** A short time, such as "0.4 ms". */
 export function ms(value: number | null | undefined): string {
   if (value === undefined || value === null) return "–";

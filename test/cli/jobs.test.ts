@@ -20,7 +20,7 @@ test("murmur jobs prints a line for each job, and names the nodes that are too o
     return index === 1 ? problem(response, 404, "not-found") : problem(response, 403, "forbidden");
   });
   context.after(() => three.stop());
-  const { code, stdout, stderr } = await murmur(["jobs", "--config", three.file]);
+  const { code, stdout, stderr } = await murmur(["jobs", "--all", "--config", three.file]);
   const lines = stdout.trimEnd().split("\n");
   assert.deepEqual(
     lines.map((line) => line.split(/ {2,}/)),
@@ -34,6 +34,8 @@ test("murmur jobs prints a line for each job, and names the nodes that are too o
   );
   assert.match(stderr, /^n2: version 0.3.0 does not report its jobs.*\nn3: version 0.3.0 /);
   assert.equal(code, 1);
+  const brief = await murmur(["jobs", "--config", three.file]);
+  assert.match(brief.stdout, /scrub.*\n.*index-walk.*\n1 job is idle; --all /);
   const json = await murmur(["jobs", "--node", three.nodes[0]?.url as string, "--json"]);
   assert.deepEqual([json.code, JSON.parse(json.stdout)], [0, [REPORT]]);
 });

@@ -9,7 +9,7 @@ import type { TestCluster } from "../../src/testing/test-cluster.js";
 import { Deadline, eventually } from "../eventually.js";
 import { DETECTS_FAILURES, PATIENCE_MS } from "../patience.js";
 import { startCluster } from "../patient-cluster.js";
-import { openTab, skip, startBrowser, type Tab } from "./browser.js";
+import { openTab, skip, startBrowser, type Tab, WIDE } from "./browser.js";
 
 const MARKUP = `<img src=x onerror="alert(1)"><script>alert(2)</script>`;
 /** Browsers log each answer with such a status. */
@@ -495,7 +495,8 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet();
   },
 
-  async "a hundred nodes fit, and peers of an earlier release are named"({ page, go, sees, look, assertQuiet }) {
+  async "a hundred nodes and a thousand buckets fit, and peers of an earlier release are named"(scene) {
+    const { page, go, sees, press, look, assertQuiet } = scene;
     await go();
     const streamed =
       "fetch('v1/cluster/events', { headers: { authorization: 'Bearer ' + sessionStorage['murmur-token'] } })";
@@ -506,6 +507,44 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.reload();
     await sees(/n42 is out of disk.*34 of 34 up.*Without n100 \(an earlier release/);
     await look("hundred");
+    await multiply(
+      scene,
+      "/v1/buckets",
+      "buckets",
+      BUCKETS.map((bucket) => ({ bucket })),
+    );
+    await multiply(
+      scene,
+      "/v1/indexes",
+      "indexes",
+      BUCKETS.map((bucket) => ({ bucket })),
+    );
+    await multiply(
+      scene,
+      "/v1/layout",
+      "members",
+      BUCKETS.slice(0, 100).map((_, at) => ({ node: `n${at + 1}` })),
+    );
+    const lists = {
+      nodes: /16 of 100 nodes.*n42.*n77.*n1/s,
+      layout: "16 of 100 members",
+      keys: /16 of 1,0\d\d buckets/,
+      lost: /16 of \d+ buckets/,
+      locks: "16 of 100 agreed buckets",
+      slow: /16 of 1,0\d\d buckets/,
+      buckets: /16 of 1,000 buckets.*16 of 1,000 indexes/s,
+    };
+    for (const [screen, text] of Object.entries(lists)) {
+      await go(screen);
+      await sees(text);
+      await look(`thousand-${screen}`);
+      const lastList = await page.getByRole("searchbox").last().boundingBox();
+      assert.ok(Number(lastList?.y) < 3 * WIDE.height && (await page.locator(".chips a").count()) <= 17, screen);
+    }
+    await page.getByLabel("Filter buckets").fill("Tenant-7");
+    await press("Show all 111");
+    await sees(/111 of 1,000 buckets.*tenant-7\D.*tenant-70\D.*tenant-799/s);
+    await go();
     await page.unrouteAll();
     assertQuiet();
   },
@@ -526,7 +565,16 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   },
 };
 
-/** The same cluster with a hundred nodes in three datacenters. The last of them cannot tell anything. */
+const BUCKETS = Array.from({ length: 1000 }, (_, index) => `tenant-${(index * 7) % 1000}`);
+
+/** Lets the node seem to answer with a longer list: its first item, once with each of these changes. */
+async function multiply({ page, ask }: Scene, path: string, list: string, changes: readonly object[]): Promise<void> {
+  const report = (await (await ask("GET", path)).json()) as Record<string, object[]>;
+  const json = { ...report, [list]: changes.map((change) => ({ ...report[list]?.[0], ...change })) };
+  await page.route(`**${path}`, (route) => route.fulfill({ json }));
+}
+
+/** The same cluster with a thousand buckets, and a hundred nodes in three datacenters. The last of them cannot tell anything. */
 function hundredLike(overview: Overview): Overview {
   const { cluster, vitals } = overview;
   const ids = Array.from({ length: 100 }, (_, index) => `n${index + 1}`);
@@ -535,6 +583,11 @@ function hundredLike(overview: Overview): Overview {
     node,
     datacenter: `dc${(index % 3) + 1}`,
     rebuilding: node === "n77" ? 9 : 0,
+  }));
+  const buckets = BUCKETS.map((bucket, index) => ({
+    ...cluster.defaults,
+    bucket,
+    ...(index % 10 === 0 && { writes: "agreed" as const }),
   }));
   const secondsOf = (index: number) =>
     Array.from({ length: 180 }, (_, before) => {
@@ -545,7 +598,7 @@ function hundredLike(overview: Overview): Overview {
   const sentence = "The disk of n42 is full: make room, and `murmur buckets n42` on its host shows what takes it.";
   return {
     ...overview,
-    cluster: { ...cluster, nodes },
+    cluster: { ...cluster, nodes, buckets },
     findings: [{ level: "error", kind: "disk", nodes: ["n42"], sentence, command: "murmur buckets n42" }],
     vitals: ids
       .slice(0, -1)

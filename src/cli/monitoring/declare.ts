@@ -42,6 +42,7 @@ function addHealthCommands(program: Command, onExit: OnExit): void {
     "murmur jobs",
     "murmur jobs --node http://127.0.0.1:8103 --json",
   ])
+    .option("--all", "also show the jobs that are idle")
     .addOption(CONFIG())
     .addOption(NODE())
     .addOption(JSON_OUT())

@@ -7,13 +7,13 @@ import { askJson, type Cluster, type ClusterOptions, jsonOf, problemFailure } fr
 import { eachNode, exitCodeOfAll, reportOf, sayFailures } from "../connection/each-node.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { visible } from "../output/one-line.js";
-import { grouped, paint, print, printJson, span, table } from "../output/terminal.js";
+import { counted, grouped, paint, print, printJson, span, table } from "../output/terminal.js";
 
 type Job = JobsReport["jobs"][number];
 
 const HEADINGS = ["node", "job", "state", "done", "records", "last pass", "took"];
 
-export async function jobs(options: ClusterOptions): Promise<ExitCode> {
+export async function jobs(options: ClusterOptions & { readonly all?: boolean }): Promise<ExitCode> {
   const answers = await eachNode(options, 0, askJobs);
   if (options.json) {
     printJson(answers.map(reportOf));
@@ -21,7 +21,10 @@ export async function jobs(options: ClusterOptions): Promise<ExitCode> {
   }
   const all = answers.flatMap(({ status }) => status?.jobs.map((job) => ({ node: status.node, job })) ?? []);
   const headings = HEADINGS.map((heading) => paint("bold", heading));
-  print(table([headings, ...all.map(({ node, job }) => [node, ...cellsOf(job)])], [3, 4], 1));
+  const shown = all.filter(({ job }) => options.all || job.state !== "idle");
+  if (shown.length > 0) print(table([headings, ...shown.map(({ node, job }) => [node, ...cellsOf(job)])], [3, 4], 1));
+  if (shown.length < all.length)
+    print(`${counted(all.length - shown.length, "job is", "jobs are")} idle; --all shows each with its last pass`);
   for (const { node, job } of all) {
     if (job.waitsUntil !== undefined) print(`${node}: ${titleOf(job)} waits until ${visible(job.waitsUntil)}`);
   }

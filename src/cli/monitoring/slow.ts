@@ -2,6 +2,7 @@
  * `murmur slow`: the latest slow requests of all nodes. One node asks the others.
  */
 import type { SlowReport, SlowRequest } from "../../api/reports/slow-reports.js";
+import { silenceText } from "../../util/words.js";
 import { checkBucket, countOf } from "../arguments.js";
 import { type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
@@ -47,8 +48,9 @@ function printReport({ requests, thresholdMs, skipped, missing }: SlowReport): v
 
 function rowOf(request: SlowRequest): string[] {
   const { at, node, ms, operation, level, result, waitedFor, requestId, traceparent, clientName, client } = request;
+  const silence = paint("yellow", ` (${silenceText(result)})`);
   const waits = waitedFor.map(
-    (wait) => `${wait.node} ${grouped(Math.round(wait.ms))} ms${wait.answered ? "" : paint("yellow", " (no answer)")}`,
+    (wait) => `${wait.node} ${grouped(Math.round(wait.ms))} ms${wait.answered ? "" : silence}`,
   );
   return [
     at.replace(/\.\d+/, ""),

@@ -7,6 +7,7 @@ import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
 import { Head, linkTo } from "../parts/shell.js";
 import { useReport } from "./api.js";
+import { LongList } from "./long-list.js";
 import { type Column, table } from "./table.js";
 import { whenLoaded } from "./texts.js";
 
@@ -40,6 +41,27 @@ export function bucketNames({ buckets, storedBuckets = [] }: ClusterStatus): str
   return [...new Set([...buckets.map(({ bucket }) => bucket), ...storedBuckets])];
 }
 
+interface BucketLinksProps {
+  readonly screen: "keys" | "slow" | "lost";
+  readonly names: readonly string[];
+  readonly chosen?: string | undefined;
+}
+
+/** Links to a screen for each of these buckets. Only the keys have no screen of all buckets. */
+export function BucketLinks({ screen, names, chosen }: BucketLinksProps): VNode {
+  const link = (name: string) => html`<a href=${linkTo(screen, name)} aria-current=${name === chosen}>${name}</a>`;
+  const all = screen !== "keys" && html`<a href=${linkTo(screen)} aria-current=${chosen === undefined}>all</a>`;
+  const draw = (shown: readonly string[]) =>
+    html`<nav class="chips" aria-label="Buckets">${all}${shown.map(link)}</nav>`;
+  return h(LongList<string>, {
+    what: "buckets",
+    items: names,
+    nameOf: String,
+    isFirst: (name) => name === chosen,
+    draw,
+  });
+}
+
 function twoWrites({ settings: { type, cells, writes } }: Row): string | undefined {
   if (writes !== undefined) return "the replicas agree on their order";
   return cells === undefined ? TWO_WRITES[type?.value ?? ""] : `in each cell, ${TWO_WRITES[cells.value]}`;
@@ -71,7 +93,7 @@ const COLUMNS: readonly Column<Row>[] = [
     title: "Bucket",
     cell: ({ bucket }) =>
       bucket === undefined
-        ? html`<span class="quiet">all others</span>`
+        ? html`<span class="quiet">undeclared</span>`
         : html`<a class="mono key" href=${linkTo("keys", bucket)}><b>${bucket}</b></a>`,
   },
   { title: "Two writes at once", cell: twoWrites },
@@ -87,7 +109,12 @@ const COLUMNS: readonly Column<Row>[] = [
 export function Buckets(): VNode {
   const lead = "Two programs write the same key at once. What is left? Each bucket has its own answer.";
   const list = whenLoaded(useReport<BucketsReport>("v1/buckets", BUCKETS_EVERY_MS), ({ buckets, defaults }) =>
-    table("Buckets", [...buckets, { settings: defaults }], COLUMNS),
+    h(LongList<BucketReport>, {
+      what: "buckets",
+      items: buckets,
+      nameOf: ({ bucket }) => bucket,
+      draw: (shown) => table("Buckets", [...shown, { settings: defaults }], COLUMNS),
+    }),
   );
   return html`
     ${h(Head, { title: "Buckets" }, lead)}

@@ -12,6 +12,7 @@ import { grouped } from "../parts/words.js";
 import { ask, filledPage, useReport } from "./api.js";
 import { settingsOf } from "./buckets.js";
 import { moreMayFollow, PAGE_ITEMS, usePages } from "./keys.js";
+import { LongList } from "./long-list.js";
 import { type Column, table } from "./table.js";
 import { keyText, whenLoaded, withCode } from "./texts.js";
 import { Value } from "./values.js";
@@ -60,7 +61,13 @@ export function Indexes(): VNode {
     indexes.length === 0
       ? h(Command, { text: "murmur index create users byEmail email", why: "lets you find users by a field" })
       : [
-          table("Indexes", indexes, COLUMNS),
+          h(LongList<IndexReport>, {
+            what: "indexes",
+            items: indexes,
+            nameOf: ({ bucket, name }) => `${bucket}/${name}`,
+            isFirst: ({ state }) => state !== "built",
+            draw: (shown) => table("Indexes", shown, COLUMNS),
+          }),
           missing.length > 0 &&
             html`<p class="quiet">The figures lack ${missing.map(({ node }) => node).join(", ")}.</p>`,
         ],

@@ -7,7 +7,7 @@ import { type ComponentChildren, h, html, useEffect, useState, type VNode } from
 import { useHistoryState } from "../parts/hooks.js";
 import { linkTo, Section } from "../parts/shell.js";
 import { ask, filledPage, listKeys, queryOf, useLoaded } from "./api.js";
-import { bucketNames, settingsOf } from "./buckets.js";
+import { BucketLinks, bucketNames, settingsOf } from "./buckets.js";
 import { CellChoice, type CellQuery } from "./cell-choice.js";
 import { Changes, useChanges } from "./changes.js";
 import { Key } from "./key.js";
@@ -33,10 +33,9 @@ export function Keys({
   const { round } = followed;
   const content = () => {
     if (bucket === "") {
-      const links = bucketNames(cluster).map((name) => html`<a href=${linkTo("keys", name)}>${name}</a>`);
       return html`<div class="stack">
         <p class="lead">Look up a key to see what each of its replicas holds, and how a read finds it.</p>
-        <nav class="chips" aria-label="Buckets">${links}</nav>
+        ${h(BucketLinks, { screen: "keys", names: bucketNames(cluster) })}
       </div>`;
     }
     if (key === "") {

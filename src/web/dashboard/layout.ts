@@ -9,6 +9,7 @@ import { State } from "../parts/marks.js";
 import { Head, Section } from "../parts/shell.js";
 import { bytesText, counted, duration, grouped, list } from "../parts/words.js";
 import { useReport } from "./api.js";
+import { LongList } from "./long-list.js";
 import { type Column, table } from "./table.js";
 import { ago, whenLoaded, withCode } from "./texts.js";
 
@@ -44,6 +45,13 @@ export function Layout({ nowMs }: { readonly nowMs: number }): VNode {
     ({ node, reason }) => html`<li>It waits for <b class="mono">${node}</b>, which ${reason}.</li>`,
   );
   for (const obstacle of layout.obstacles ?? []) waits.push(html`<li>${sentenceOf([obstacle])}</li>`);
+  const rows = h(LongList<LayoutReport["members"][number]>, {
+    what: "members",
+    items: members,
+    nameOf: ({ node, datacenter, rack }) => `${node} ${datacenter} ${rack}`,
+    isFirst: ({ role, state }) => role !== "member" || state !== "up",
+    draw: (shown) => table("Members", shown, MEMBER_COLUMNS),
+  });
   return html`
     ${headOf(layout)}
     ${
@@ -55,7 +63,7 @@ export function Layout({ nowMs }: { readonly nowMs: number }): VNode {
       </section>`
     }
     ${staged.length > 0 && h(Plan, {})}
-    ${h(Section, { title: "Members" }, table("Members", members, MEMBER_COLUMNS), html`<p class="quiet small lacking">${ABOUT_LEADER}</p>`)}
+    ${h(Section, { title: "Members" }, rows, html`<p class="quiet small lacking">${ABOUT_LEADER}</p>`)}
     ${h(Log, { nowMs })}
   `;
 }

@@ -9,6 +9,7 @@ import { Head, Section } from "../parts/shell.js";
 import { counted, duration } from "../parts/words.js";
 import { batch, listKeys, useLoaded } from "./api.js";
 import { bucketNames, settingsOf } from "./buckets.js";
+import { LongList } from "./long-list.js";
 import { type Column, table } from "./table.js";
 import { KeyLink, whenLoaded } from "./texts.js";
 import { textOf } from "./values.js";
@@ -39,11 +40,12 @@ export function Locks({ overview: { cluster, at } }: { readonly overview: Overvi
   });
   const lead =
     "A lock is a key in an agreed bucket, whose replicas reach consensus on each write. Its holder renews it; otherwise it expires.";
+  const draw = (shown: readonly string[]) => shown.map((bucket) => h(LocksOf, { key: bucket, bucket, nowMs: at }));
   const none = html`<p>There is no agreed bucket, so there are no locks.</p>
     ${h(Command, { text: "murmur bucket create locks --writes agreed", why: "adds one" })}`;
   return html`
     ${h(Head, { title: "Locks" }, lead)}
-    ${agreed.length === 0 ? html`<div class="stack">${none}</div>` : agreed.map((bucket) => h(LocksOf, { key: bucket, bucket, nowMs: at }))}
+    ${agreed.length === 0 ? html`<div class="stack">${none}</div>` : h(LongList<string>, { what: "agreed buckets", items: agreed, nameOf: String, draw })}
   `;
 }
 

@@ -4,9 +4,9 @@
 import type { ClusterConflicts, Overview } from "#built/api/reports/survey-reports.js";
 import { h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
-import { Head, linkTo } from "../parts/shell.js";
+import { Head } from "../parts/shell.js";
 import { queryOf, useReport } from "./api.js";
-import { bucketNames, settingsOf } from "./buckets.js";
+import { BucketLinks, bucketNames, settingsOf } from "./buckets.js";
 import { type Column, table } from "./table.js";
 import { ago, KeyLink, MissingNodes, whenLoaded } from "./texts.js";
 
@@ -44,15 +44,13 @@ export function LostUpdates({
     const { type, cells = type, writes } = settingsOf(cluster, name);
     return cells === "register" && writes === undefined;
   });
-  const link = (name: string | undefined) =>
-    html`<a href=${linkTo("lost", ...(name === undefined ? [] : [name]))} aria-current=${name === bucket}>${name ?? "all"}</a>`;
   const lead =
     "Of two writes to a register at once, one is lost. These are the last that any node has noticed. " +
     "Where that must not happen, choose another type of bucket.";
   return html`
     ${h(Head, { title: "Lost updates" }, lead)}
     <div class="stack">
-      ${registers.length > 1 && html`<nav class="chips" aria-label="Buckets">${[undefined, ...registers].map(link)}</nav>`}
+      ${registers.length > 1 && h(BucketLinks, { screen: "lost", names: registers, chosen: bucket })}
       <div>${whenLoaded(report, draw)}</div>
     </div>
     ${h(Command, { text: "murmur conflicts", why: "lists them in a terminal" })}

@@ -6,6 +6,7 @@ import { State } from "../parts/marks.js";
 import { Head, Section } from "../parts/shell.js";
 import { bytesText, counted, duration, grouped, list } from "../parts/words.js";
 import type { Live } from "./live.js";
+import { LongList } from "./long-list.js";
 import type { NodeView } from "./node-views.js";
 import { type Column, table } from "./table.js";
 import { MissingNodes, withCode } from "./texts.js";
@@ -55,10 +56,17 @@ export function Nodes({
     limit === undefined
       ? `As each node reports it. Clocks are compared with that of ${overview.cluster.self}.`
       : withCode(`Most figures cannot be shown here: ${limit}.`);
+  const rows = h(LongList<NodeView>, {
+    what: "nodes",
+    items: nodes,
+    nameOf: ({ id, member }) => `${id} ${member.datacenter} ${member.rack}`,
+    isFirst: ({ needsLook }) => needsLook,
+    draw: (some) => table("Nodes", some, COLUMNS),
+  });
   const notes = nodes.flatMap(notesOf);
   return html`
     ${h(Head, { title: `${up} of ${counted(nodes.length, "node")} ${up === 1 ? "is" : "are"} up.` }, lead)}
-    <div>${table("Nodes", nodes, COLUMNS)}${h(MissingNodes, { missing: overview.missing })}</div>
+    <div>${rows}${h(MissingNodes, { missing: overview.missing })}</div>
     ${notes.length > 0 && h(Section, { title: "What they wait for" }, html`<ul class="findings">${notes}</ul>`)}
   `;
 }

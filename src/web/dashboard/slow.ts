@@ -5,10 +5,10 @@ import type { SlowReport, SlowRequest } from "#built/api/reports/slow-reports.js
 import type { Overview } from "#built/api/reports/survey-reports.js";
 import { type ComponentChildren, h, html, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
-import { Head, linkTo } from "../parts/shell.js";
-import { counted, grouped } from "../parts/words.js";
+import { Head } from "../parts/shell.js";
+import { counted, grouped, silenceText } from "../parts/words.js";
 import { queryOf, useReport } from "./api.js";
-import { bucketNames } from "./buckets.js";
+import { BucketLinks, bucketNames } from "./buckets.js";
 import { type Column, table } from "./table.js";
 import { ago, KeyLink, keyText, MissingNodes, whenLoaded } from "./texts.js";
 
@@ -43,12 +43,10 @@ export function SlowRequests({ overview, bucket }: SlowProps): VNode {
     ${h(MissingNodes, { missing })}
   `;
   const names = bucketNames(overview.cluster);
-  const link = (name: string | undefined) =>
-    html`<a href=${linkTo("slow", ...(name === undefined ? [] : [name]))} aria-current=${name === bucket}>${name ?? "all"}</a>`;
   return html`
     ${h(Head, { title: "Slow requests" }, LEAD)}
     <div class="stack">
-      ${names.length > 1 && html`<nav class="chips" aria-label="Buckets">${[undefined, ...names].map(link)}</nav>`}
+      ${names.length > 1 && h(BucketLinks, { screen: "slow", names, chosen: bucket })}
       <div>${whenLoaded(report, draw)}</div>
     </div>
     ${h(Command, { text: "murmur slow", why: "lists them in a terminal, and finds one by its id" })}
@@ -71,11 +69,11 @@ function nameOf(buckets: readonly string[], key: string | undefined): VNode {
   return h(KeyLink, { name: { bucket, key } });
 }
 
-function waitsOf({ waitedFor }: SlowRequest): ComponentChildren {
+function waitsOf({ waitedFor, result }: SlowRequest): ComponentChildren {
   if (waitedFor.length === 0) return undefined;
   return waitedFor.map(
     ({ node, ms, answered }) =>
-      html`<div class="one-line"><b class="mono">${node}</b>: ${msText(ms)}${!answered && ", no answer"}</div>`,
+      html`<div class="one-line"><b class="mono">${node}</b>: ${msText(ms)}${!answered && `, ${silenceText(result)}`}</div>`,
   );
 }
 

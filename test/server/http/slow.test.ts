@@ -116,7 +116,10 @@ test("murmur slow finds a peer's request by its id, and names the nodes that can
   await other.ask("GET", `${ADA}%1B`, { headers: { "x-request-id": "x".repeat(1000) } });
   const slow = (...words: string[]) => murmur(["slow", "--node", `http://127.0.0.1:${one.server.port}`, ...words]);
   const { code, stdout, stderr } = await slow("--id", TRACE, "--limit", "1");
-  assert.match(stdout, new RegExp(`Z +n2 +[\\d,]+ +get ALL +users/ada +404 +n3 1,200 ms \\(no answer\\) +${TRACE}\n$`));
+  assert.match(
+    stdout,
+    new RegExp(`Z +n2 +[\\d,]+ +get ALL +users/ada +404 +n3 1,200 ms \\(went on without it\\) +${TRACE}\n$`),
+  );
   assert.deepEqual([code, stderr], [1, "n3 runs an earlier release, so its requests are missing\n"]);
   assert.match((await slow()).stdout, /ada\\u001b.* x{200}…\n/);
 });
