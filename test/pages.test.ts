@@ -39,7 +39,7 @@ test("docs/reference/client.md shows a method with the options that it inherits,
   const page = pageText("docs/reference/client.md");
   const optionsOf = (method: string): string[] => {
     const section = page.split("\n### ").find((each) => each.startsWith(`${method}\n`)) ?? "";
-    return section.match(/(?<=^\| (`\w+`, )*`)\w+/gm) ?? [];
+    return (section.match(/(?<=^\| `|^(Also|Options:).* `|^(Also|Options:) `)\w+/gm) ?? []).sort();
   };
   const missing = ["ttl", "fence", "sort", "timeoutMs", "consistency"].filter(
     (name) => !optionsOf("bucket.put").includes(name),
@@ -49,7 +49,9 @@ test("docs/reference/client.md shows a method with the options that it inherits,
     optionsOf("bucket.getMany"),
     optionsOf("bucket.get").filter((name) => name !== "sort"),
   );
-  assert.deepEqual(optionsOf("db.publish"), ["timeoutMs", "signal"]);
+  assert.deepEqual(optionsOf("db.publish"), ["signal", "timeoutMs"]);
+  assert.ok(optionsOf("new MurmurClient").includes("onlyGivenNodes"));
+  assert.match(page, /### SessionBucket\n[^#]*\[get\]\(#bucketget\)/);
   assert.ok(optionsOf("db.bucket").includes("schema"));
   assert.equal(page.match(/^### (\w+Options|Single\w*|WithValue|Abort)$/gm), null);
 });

@@ -1,5 +1,6 @@
 /** Makes docs/reference/client.md: each method with its options, and the types that a caller gives or gets. */
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
+import { SESSION_CALLS } from "../../src/client/sessions/types.js";
 import {
   aliasedBy,
   clientDeclarations,
@@ -43,35 +44,39 @@ const PLAIN_FORMS: readonly (readonly [RegExp, string])[] = [
 
 /** The last parameter of a method, if that has its options. */
 const OPTIONS = /(?<=\boptions\??): (\w+(?:<[^()]*>)?)/;
-/** The types whose options nearly all methods take. The page explains them once. */
-const COMMON = ["CallOptions", "LevelOptions"];
-/** Many types have the fields of these, and link to them for their meaning. */
-const BASES = ["GetResult"];
+
+const COMMON = "Common options";
 
 function plain(code: string): string {
   return PLAIN_FORMS.reduce((text, [helper, meaning]) => text.replace(helper, meaning), code);
 }
 
-function linkTo(heading: string): string {
-  return `[${heading}](#${heading.toLowerCase().replaceAll(".", "").replaceAll(" ", "-")})`;
+/** The first paragraph of a comment. Editors show the rest, and the examples. */
+function openingOf(comment = ""): string {
+  return (comment.split("\n\n", 1)[0] ?? "").replaceAll("\n", " ");
 }
 
-/** The heading under which a field that a type inherits is explained, if that is another one. */
-function homeOf({ owner }: Member): string | undefined {
-  return COMMON.includes(owner) ? "Common options" : BASES.find((base) => base === owner);
+/** The first sentence of the comment on an option or a field, and those on its special values and what it needs. */
+function brief(comment: string): string {
+  const sentences = openingOf(comment).split(/(?<=\.) (?=[A-Z`])/);
+  return sentences.filter((each, at) => at === 0 || /^(Default|Needs|Undefined|With `)/.test(each)).join(" ");
+}
+
+function linkTo(heading: string, text = heading): string {
+  return `[${text}](#${heading.toLowerCase().replaceAll(".", "").replaceAll(" ", "-")})`;
 }
 
 class ClientPage {
   private readonly all = clientDeclarations();
   /** The types to which the page links so far. Only these get a section. */
   private readonly linked = new Set<string>();
-  /** The first method that has each table of options. */
-  private readonly firstWith = new Map<string, string>();
+  /** The heading under which each option or field is explained. Later tables link there. */
+  private readonly homes = new Map<string, string>();
 
   text(): string {
     const paragraphs = [
-      "## Common options",
-      this.table("option", membersOf(this.all, "CallOptions"), "Common options"),
+      `## ${COMMON}`,
+      this.table("option", membersOf(this.all, "CallOptions"), COMMON),
       ...Object.entries(RECEIVERS).flatMap(([name, receiver]) => this.receiver(name, receiver)),
       "## Errors",
       ...[...this.all.keys()]
@@ -96,7 +101,7 @@ class ClientPage {
         members.filter((member) => member.name === method),
       ),
     );
-    return [`## ${name}`, comment, ...methods];
+    return [`## ${name}`, brief(comment), ...methods];
   }
 
   /** Overloads only narrow the types, so the section shows one signature, with the options of all. */
@@ -108,18 +113,9 @@ class ClientPage {
     const types = general.map((each) => (/\bitems: (\w+Options)/.exec(each) ?? OPTIONS.exec(each))?.[1]);
     const options = types.flatMap((type) => (type === undefined ? [] : this.optionsOf(type)));
     const shown = signature.replace(/: \w+Options\b/, "");
-    const table = this.optionsTable([...new Map(options.map((option) => [option.name, option])).values()], heading);
-    const comment = overloads[0]?.comment.replace(/ Leave out `world`.*/, "") ?? "";
+    const table = this.table("option", [...new Map(options.map((option) => [option.name, option])).values()], heading);
+    const comment = openingOf(overloads[0]?.comment).replace(/ Leave out `world`.*/, "");
     return [`### ${heading}`, fenced(shown), comment, table, this.links(shown.slice(heading.length), heading)];
-  }
-
-  /** A method that has exactly the options of an earlier one names them, and links to their meanings. */
-  private optionsTable(options: readonly Member[], heading: string): string {
-    const table = this.table("option", options, heading);
-    const first = this.firstWith.get(table);
-    if (first === undefined) this.firstWith.set(table, heading);
-    if (first === undefined || options.every(homeOf)) return table;
-    return `It takes the options of ${linkTo(first)}: ${codeList(options.map(({ name }) => name))}.`;
   }
 
   private optionsOf(type: string): Member[] {
@@ -131,7 +127,7 @@ class ClientPage {
   private error(name: string): string[] {
     const { comment, members } = this.declared(name);
     const fields = members.filter((member) => !["constructor", "name"].includes(member.name));
-    return [`### ${name}`, comment, this.table("field", fields, name)];
+    return [`### ${name}`, openingOf(comment), this.table("field", fields, name)];
   }
 
   private linkedTypes(): string[] {
@@ -139,13 +135,15 @@ class ClientPage {
     // A section may link to further types, which this loop then meets too.
     for (const name of this.linked) {
       if (name in RECEIVERS || name.endsWith("Error")) continue;
-      sections.set(name, [`### ${name}`, this.declared(name).comment, ...this.shape(name, name)]);
+      sections.set(name, [`### ${name}`, brief(this.declared(name).comment), ...this.shape(name, name)]);
     }
     return [...sections.keys()].sort().flatMap((name) => sections.get(name) ?? []);
   }
 
   /** Describes a type by its fields, or by those of each of its alternatives, or else as code. */
   private shape(type: string, heading: string): string[] {
+    if (type === "SessionBucket")
+      return [`Its methods are ${SESSION_CALLS.map((call) => linkTo(`bucket.${call}`, call)).join(", ")}.`];
     const aliased = aliasedBy(this.declared(type)) ?? type;
     const alternatives = splitAt("|", aliased);
     const fields = alternatives.map((each) => membersOf(this.all, each));
@@ -159,22 +157,29 @@ class ClientPage {
     return [fenced(code), this.links(code, heading)];
   }
 
+  /** Explains the members that are new on the page, and names the others. */
   private table(kind: string, members: readonly Member[], heading: string): string {
-    const isHere = (member: Member): boolean => (homeOf(member) ?? heading) === heading;
-    const rows = members
-      .filter(isHere)
-      .map(({ code, comment }) => [`\`${plain(code)}\``, `${comment} ${this.links(plain(code), heading)}`]);
-    for (const home of new Set(members.filter((member) => !isHere(member)).map(homeOf))) {
-      const names = members.filter((member) => homeOf(member) === home).map(({ name }) => name);
-      rows.push([codeList(names), `See ${linkTo(home as string)}.`]);
+    const rows: string[][] = [];
+    const known = new Map<string, string[]>();
+    for (const { name, code, comment } of members) {
+      const row = [`\`${plain(code)}\``, `${brief(comment)} ${this.links(plain(code), heading)}`];
+      const home = this.homes.get(kind + row.join()) ?? heading;
+      this.homes.set(kind + row.join(), home);
+      if (home === heading || comment === "") rows.push(row);
+      else known.set(home, [...(known.get(home) ?? []), name]);
     }
-    return rows.length === 0 ? "" : tableOf([kind, "meaning"], rows);
+    const others = [...known].map(
+      ([home, names]) => `${codeList(names)} (${linkTo(home, home === COMMON ? "common" : home)})`,
+    );
+    if (rows.length === 0)
+      return others.length === 0 ? "" : `${kind === "option" ? "Options" : "Fields"}: ${others.join("; ")}.`;
+    return tableOf([kind, "meaning"], rows) + (others.length === 0 ? "" : `\nAlso ${others.join("; ")}.\n`);
   }
 
   private links(code: string, heading: string): string {
     const names = namesIn(code).filter((name) => name !== heading && this.all.has(name));
     for (const name of names) this.linked.add(name);
-    return names.length === 0 ? "" : `See ${names.map(linkTo).join(", ")}.`;
+    return names.length === 0 ? "" : `See ${names.map((name) => linkTo(name)).join(", ")}.`;
   }
 }
 
