@@ -7,15 +7,18 @@
  * files show what the disk has.
  *
  * The mark is the size of lock.db: one byte instead of zero. This needs no disk space, and SQLite takes a file of one
- * byte for an empty database.
+ * byte for an empty database. On Windows it does not, so there the mark is an empty file beside the database.
  */
-import { ftruncateSync, openSync, statSync } from "node:fs";
+import { existsSync, ftruncateSync, openSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+
+const IS_OWN_FILE = process.platform === "win32";
 
 /** Leaves the mark for the database `file`. Returns the error as text, or "" after a success. */
 export function markSuspect(file: string): string {
   try {
-    resizeLock(file, 1);
+    if (IS_OWN_FILE) writeFileSync(ownFileOf(file), "");
+    else resizeLock(file, 1);
     return "";
   } catch (error) {
     return String(error);
@@ -23,11 +26,16 @@ export function markSuspect(file: string): string {
 }
 
 export function isSuspect(file: string): boolean {
-  return statSync(lockFileOf(file)).size === 1;
+  return IS_OWN_FILE ? existsSync(ownFileOf(file)) : statSync(lockFileOf(file)).size === 1;
 }
 
 export function clearSuspect(file: string): void {
-  resizeLock(file, 0);
+  if (IS_OWN_FILE) rmSync(ownFileOf(file), { force: true });
+  else resizeLock(file, 0);
+}
+
+function ownFileOf(file: string): string {
+  return `${file}-suspect`;
 }
 
 function lockFileOf(file: string): string {

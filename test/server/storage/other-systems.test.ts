@@ -16,6 +16,7 @@ import { RestoredStore } from "../../../src/server/storage/restored-store.js";
 import { loadSqlite } from "../../../src/server/storage/sqlite-library.js";
 import { openStorage } from "../../../src/server/storage/storage.js";
 import { temporaryFolder } from "../../cli/harness.js";
+import { POSIX } from "../../posix.js";
 import { close } from "./storage-real.js";
 
 /** Replaces properties of a module of Node.js, or of the process, until the test ends. */
@@ -70,13 +71,17 @@ test("Windows, which syncs no folder and renames nothing that is open: start, ba
   assert.deepEqual(fs.readdirSync(join(folder, "data")), ["n1", "n1.replaced"]);
 });
 
-test("a shared folder that offers no sync of folders can be used, and a failed sync is still an error", (context) => {
-  let code = "EINVAL";
-  replace(context, fs, { fsyncSync: () => fail(code, "fsync") });
-  syncDirectory(os.tmpdir());
-  code = "EIO";
-  assert.throws(() => syncDirectory(os.tmpdir()), /EIO/);
-});
+test(
+  "a shared folder that offers no sync of folders can be used, and a failed sync is still an error",
+  POSIX,
+  (context) => {
+    let code = "EINVAL";
+    replace(context, fs, { fsyncSync: () => fail(code, "fsync") });
+    syncDirectory(os.tmpdir());
+    code = "EIO";
+    assert.throws(() => syncDirectory(os.tmpdir()), /EIO/);
+  },
+);
 
 test("macOS: SQLite empties the cache of the drive when it syncs", () => {
   const connection = connect(join(temporaryFolder(), "store.db"));

@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Log } from "../../../src/core/ports.js";
 import { openStorage, type SqliteStorage } from "../../../src/server/storage/storage.js";
+import { markSuspect } from "../../../src/server/storage/suspect-mark.js";
 import { barrier, commit, put, text } from "./storage-harness.js";
 import { close, filesOf, TIGHT_LIMITS } from "./storage-real.js";
 
@@ -28,7 +29,7 @@ export async function brokenStore(dir: string): Promise<string> {
   // Written into the existing files, which keep their inodes.
   writeFileSync(join(dir, "store.db"), database);
   writeFileSync(join(dir, "store.db-wal"), log);
-  writeFileSync(join(dir, "lock.db"), "\0");
+  markSuspect(join(dir, "store.db"));
   return name;
 }
 

@@ -1,17 +1,7 @@
 /** After a failed sync: the mark that a process leaves, and the copy that the next process makes first. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import fs, {
-  chmodSync,
-  chownSync,
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import fs, { chmodSync, chownSync, cpSync, existsSync, mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { after, afterEach, describe, mock, test } from "node:test";
@@ -20,6 +10,8 @@ import { StorageDamage } from "../../../src/core/ports.js";
 import { DiskBroken, StorageOpenError } from "../../../src/server/storage/errors.js";
 import { closeLast, connect } from "../../../src/server/storage/open.js";
 import { replaceWithCopy } from "../../../src/server/storage/rebuild.js";
+import { clearSuspect, isSuspect, markSuspect } from "../../../src/server/storage/suspect-mark.js";
+import { POSIX } from "../../posix.js";
 import { assertWhole, brokenStore, FOLDED, keyAt, open } from "./storage-broken.js";
 import { text } from "./storage-harness.js";
 import { close, headerOf, makeTemporaryDirectory } from "./storage-real.js";
@@ -44,7 +36,7 @@ function failing(code: string, syscall: string): () => never {
   };
 }
 
-const isMarked = (dir: string) => statSync(join(dir, "lock.db")).size === 1;
+const isMarked = (dir: string) => isSuspect(join(dir, "store.db"));
 const inodeOf = (dir: string) => statSync(join(dir, "store.db")).ino;
 
 describe("a store with the mark", () => {
@@ -70,7 +62,7 @@ describe("a store with the mark", () => {
   test("is also one whose log cannot be synced when it is opened after a kill", async () => {
     const dir = join(root, "told late");
     const name = await brokenStore(dir);
-    writeFileSync(join(dir, "lock.db"), "");
+    clearSuspect(join(dir, "store.db"));
     const inode = inodeOf(dir);
     const { fsyncSync } = fs;
     let calls = 0;
@@ -82,7 +74,7 @@ describe("a store with the mark", () => {
     await close(storage);
   });
 
-  test("keeps its owner and mode, whichever user has started the node", async () => {
+  test("keeps its owner and mode, whichever user has started the node", POSIX, async () => {
     const dir = join(root, "private");
     await brokenStore(dir);
     const files = ["store.db", "store.db-wal"].map((name) => join(dir, name));
@@ -114,10 +106,10 @@ describe("a store with the mark", () => {
     const dir = join(root, "original");
     const name = await brokenStore(dir);
     await close(open(dir));
-    for (const isSuspect of [false, true]) {
-      const copy = join(root, `copy in doubt: ${isSuspect}`);
+    for (const hasMark of [false, true]) {
+      const copy = join(root, `copy in doubt ${hasMark}`);
       cpSync(dir, copy, { recursive: true, preserveTimestamps: true });
-      if (isSuspect) writeFileSync(join(copy, "lock.db"), "\0");
+      if (hasMark) markSuspect(join(copy, "store.db"));
       const storage = open(copy);
       assert.notEqual(storage.identity(), name);
       await close(storage);
@@ -190,7 +182,7 @@ describe("the mark is left", () => {
     assert.ok(isMarked(dir));
   });
 
-  test("by a sync that fails at opening", async () => {
+  test("by a sync that fails at opening", POSIX, async () => {
     const dir = join(root, "opening");
     await close(open(dir));
     const files = readdirSync(dir);
@@ -203,7 +195,7 @@ describe("the mark is left", () => {
     assert.equal(isMarked(dir), false);
   });
 
-  test("by a sync that fails while SQLite closes, or while a rebuilt store replaces the old one", async () => {
+  test("by a sync that fails while SQLite closes, or while a rebuilt store replaces the old one", POSIX, async () => {
     const dir = join(root, "closing");
     const file = join(dir, "store.db");
     await close(open(dir));
@@ -222,7 +214,7 @@ describe("the mark is left", () => {
     assert.ok(isMarked(dir));
   });
 
-  test("or the error says that it could not be left, with a remedy", () => {
+  test("or the error says that it could not be left, with a remedy", POSIX, () => {
     const dir = join(root, "no lock");
     mkdirSync(dir);
     const writer = connect(join(dir, "store.db"));
