@@ -51,6 +51,7 @@ function build() {
   if (!existsSync(join(root, 'tsconfig.json'))) return 0
   // Any dependency that is not optional tells whether they are installed.
   if (event === 'prepare' && folderOf('uplot') === undefined && !isWithinInstall) return install()
+  if (event === 'prepare') provideSqlite()
   const typescript = folderOf('typescript')
   if (typescript === undefined) return withoutCompiler()
   if (!existsSync(command)) console.error('murmurdb: compiling the sources; the first time this takes up to a minute')
@@ -87,6 +88,22 @@ function install() {
   const argv = [npm, 'ci', '--include=dev', '--global=false', '--prefix', root]
   const env = { ...process.env, MURMUR_INSTALLS: '1' }
   return spawnSync(process.execPath, argv, { cwd: root, env, stdio: 'inherit' }).status ?? 1
+}
+
+/**
+ * Runs the install script of better-sqlite3 12 if neither version loads. `allowScripts` in package.json keeps npm from
+ * running it, because npm would compile for minutes also where version 13 has brought its binary.
+ */
+function provideSqlite() {
+  // Each is tried in a process of its own, because a binary that does not fit may crash it.
+  const loads = (name) => spawnSync(process.execPath, ['-e', `require('${name}')(':memory:')`], { cwd: root }).status === 0
+  const folder = folderOf('better-sqlite3')
+  if (folder === undefined || loads('better-sqlite3') || loads('better-sqlite3-13')) return
+  console.error('murmurdb: no binary of SQLite loads here; downloading one, or compiling one, which takes some minutes')
+  const argv = [npm, 'run', 'install', '--global=false', '--prefix', folder]
+  const { status, stderr } = spawnSync(process.execPath, argv, { encoding: 'utf8', maxBuffer: Number.POSITIVE_INFINITY })
+  // The client and the command work without SQLite, so the install goes on.
+  if (status !== 0) console.error(`${stderr}murmurdb: a node needs SQLite: install python3, make and g++, and run \`npm ci\` again`)
 }
 
 /** `npm ci --omit=dev` leaves TypeScript out. What was compiled before goes on working. */

@@ -10,7 +10,8 @@ WORKDIR /opt/murmur
 COPY murmurdb-[0-9]*.tgz ./
 RUN npm init --yes \
  && npm pkg set --json 'allowScripts={"better-sqlite3":true}' \
- && npm install --omit=dev ./murmurdb-*.tgz lua-redis-wasm@1.5.0 \
+ && has_binary=$(node -p '["x64", "arm64"].includes(process.arch)') \
+ && npm install --omit=dev --ignore-scripts=$has_binary ./murmurdb-*.tgz lua-redis-wasm@1.5.0 \
  && rm murmurdb-*.tgz
 
 FROM node:24-slim

@@ -43,7 +43,7 @@ export function reasonToSkip({ commit }: Release): string | undefined {
 
 function lackOfSqlite(): string | undefined {
   if (existsSync(join(root, "node_modules/better-sqlite3/build/Release/better_sqlite3.node"))) return undefined;
-  return "earlier releases need better-sqlite3 12: install python3, make and g++, and run `npm ci` again";
+  return "earlier releases need better-sqlite3 12: run `npm run install --prefix node_modules/better-sqlite3`";
 }
 
 function lackOfHistory(commit: string): string | undefined {
