@@ -60,11 +60,18 @@ const FAMILIES = {
   "Learn more:": [addLessonCommand, addSimulateCommand],
 };
 
+/** The ten commands that a newcomer needs. They need no quotes, so they work in every shell. */
 const MAIN_USES = examples(
-  "murmur up",
-  'murmur put users ada \'{"name":"Ada"}\' --consistency ALL',
-  "murmur get users ada --consistency ONE  # choose the level per query",
-  "murmur bench --compare                  # tail latency with hedged reads",
+  "murmur up                                   # start a cluster on this machine",
+  "murmur status                               # see whether all is well",
+  "murmur put users ada Ada --consistency ALL  # store a value",
+  "murmur get users ada --consistency ONE      # choose the level per query",
+  "murmur keys users                           # list the keys of a bucket",
+  "murmur delete users ada                     # delete a key",
+  "murmur bucket create likes --type counter   # make a bucket of another type",
+  "murmur shell                                # type commands, with completion",
+  "murmur bench --compare                      # tail latency with hedged reads",
+  "murmur init                                 # write a cluster.yaml to edit",
 );
 
 /** The exit code of the command that has run, and how its failure is printed. */
@@ -76,7 +83,7 @@ interface Outcome {
 
 const EXIT_CODES = `
 Exit codes: 0 ok, 1 failure, 2 usage, 3 not found, 4 consistency level not met, 5 unreachable,
-6 siblings need a decision, 7 a condition does not hold. Data goes to stdout, everything else to stderr.`;
+6 siblings need a decision, 7 a condition does not hold. Data go to stdout, everything else to stderr.`;
 
 /** Gets the parsed command before it runs, and may change its options or refuse it. */
 type Prepare = (command: Command) => void;

@@ -66,6 +66,13 @@ test("each command is listed under a heading, and the three main uses come first
   assert.ok(!headings.includes("Commands:"));
 });
 
+test("the help begins with ten different commands, which fit a narrow terminal", async () => {
+  const { stdout } = await murmur(["--help"]);
+  const lines = stdout.slice(0, stdout.indexOf("\n\n")).split("\n").slice(1);
+  assert.equal(new Set(lines.map((line) => line.trim().split(" ")[1])).size, 10);
+  assert.ok(lines.every((line) => line.length <= 80));
+});
+
 test("start and stop name the commands that do it, and version prints the version", async () => {
   for (const [words, way] of [
     [["start", "n1", "--detach"], /^murmur up /m],

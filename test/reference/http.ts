@@ -27,10 +27,11 @@ export function routesTable(): string {
 }
 
 function rowOf(method: string, path: string, { summary, description = "", parameters = [] }: Operation): string[] {
-  const role = permissionFor(method, path.replace(/[{}]/g, ""))?.role;
+  const { role, bucket } = permissionFor(method, `${path.replace(/[{}]/g, "")}?bucket=b&name=b`) ?? {};
   if (role === undefined) throw new Error(`${method} ${path} is described, but no rule of access knows it`);
   const names = parameters.filter((each) => each.in === "query").map(({ name }) => name);
-  return [`\`${method} ${path}\``, codeList(names), ROLE_WORDS[role] ?? `\`${role}\``, `${summary} ${description}`];
+  const least = role === "admin" && bucket !== undefined ? "admin:BUCKET" : role;
+  return [`\`${method} ${path}\``, codeList(names), ROLE_WORDS[role] ?? `\`${least}\``, `${summary} ${description}`];
 }
 
 export function errorsTable(): string {
