@@ -17,6 +17,7 @@ import { DEFAULT_LIMITS } from "../src/core/config/limits.js";
 import { parseClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { murmur, temporaryFolder } from "./cli/harness.js";
 import { pageText, ROOT } from "./pages.js";
+import { POSIX } from "./posix.js";
 import { SLOW } from "./slow.js";
 
 /** A node ends at the latest this long after it was told to stop. */
@@ -148,7 +149,7 @@ test(
   },
 );
 
-test("Kubernetes: no rollout stops pods; restart.sh stops each when it may, and waits until it is back", () => {
+test("Kubernetes: no rollout stops pods; restart.sh stops each when it may, and waits until it is back", POSIX, () => {
   assert.match(pageText("deploy/kubernetes/murmur.yaml"), /^ {2}updateStrategy: \{ type: OnDelete \}$/m);
   const folder = temporaryFolder();
   // This kubectl has two pods, and says no to the first ok-to-stop.

@@ -3,24 +3,23 @@
  * of YAML can be read.
  */
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { parseAllDocuments } from "yaml";
+import { namesBelow } from "./names-below.js";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const PAGES = [
   "README.md",
   "CONTRIBUTING.md",
   "CHANGELOG.md",
-  ...readdirSync(join(root, "docs"), { recursive: true, encoding: "utf8" }).flatMap((name) =>
-    name.endsWith(".md") ? `docs/${name}` : [],
-  ),
+  ...namesBelow(join(root, "docs")).flatMap((name) => (name.endsWith(".md") ? `docs/${name}` : [])),
 ];
 const textOf = (page: string) => readFileSync(join(root, page), "utf8");
 const FILES = ["src", "test", "bench"].flatMap((folder) =>
-  readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((name) => `${folder}/${name}`),
+  namesBelow(join(root, folder)).map((name) => `${folder}/${name}`),
 );
 
 /** The anchors that GitHub makes of headings, and those that a page keeps for a heading's earlier words. */
@@ -82,7 +81,7 @@ test("every link leads to a file and a heading that exist", () => {
 
 test("every page that code, messages or shipped files name exists", () => {
   const shipped = ["deploy", "monitoring", "examples"].flatMap((folder) =>
-    readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((name) => `${folder}/${name}`),
+    namesBelow(join(root, folder)).map((name) => `${folder}/${name}`),
   );
   const files = [...FILES, ...shipped, "cluster.yaml"].filter((file) => statSync(join(root, file)).isFile());
   const dead = files.flatMap((file) =>

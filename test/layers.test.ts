@@ -1,8 +1,9 @@
 /** Which folders of src/ may import which, and which must be deterministic. What is not listed here is forbidden. */
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { test } from "node:test";
+import { namesBelow } from "./names-below.js";
 
 const MAY_IMPORT: Record<string, readonly string[]> = {
   util: [],
@@ -89,7 +90,7 @@ function faultsOf(file: string, text: string): string[] {
 
 test("every source file imports only what its layer may, and pure folders use only the ports", () => {
   const src = new URL("../../src/", import.meta.url);
-  const files = readdirSync(src, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".ts"));
+  const files = namesBelow(src).filter((name) => name.endsWith(".ts"));
   assert.ok(files.length > 100, "the sources were not found");
   assert.deepEqual(
     files.flatMap((file) => faultsOf(file, readFileSync(new URL(file, src), "utf8"))),

@@ -1,12 +1,12 @@
 /** The pages in docs/ that list things of the code are complete, and list nothing that is gone. */
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { parse, parseDocument } from "yaml";
 import * as client from "../src/client/client.js";
 import { parseClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { clusterShape } from "../src/server/cluster-file/schema.js";
 import { METRICS, type Metric } from "../src/server/system/metrics.js";
+import { namesBelow } from "./names-below.js";
 import { pageText, ROOT, renewed, TABLES } from "./pages.js";
 import { settings } from "./reference/settings.js";
 
@@ -19,7 +19,7 @@ for (const page of Object.keys(TABLES)) {
 
 test("docs/README.md leads to every page", () => {
   const index = pageText("docs/README.md");
-  const pages = readdirSync(new URL("docs/", ROOT), { recursive: true, encoding: "utf8" }).filter(
+  const pages = namesBelow(new URL("docs/", ROOT)).filter(
     (name) => name.endsWith(".md") && name !== "README.md" && !pageText(`docs/${name}`).startsWith("# Moved\n"),
   );
   const missing = pages.filter((name) => !index.includes(`](${name}) |`));
@@ -84,7 +84,7 @@ const METERED =
 const KINDS = { count: "counter", gauge: "gauge", time: "histogram" } as const;
 
 test("the table of metrics has each metric that the code uses, with its kind and labels, and no others", () => {
-  const sources = readdirSync(new URL("src/", ROOT), { recursive: true, encoding: "utf8" })
+  const sources = namesBelow(new URL("src/", ROOT))
     .filter((name) => name.endsWith(".ts") && !/^(server\/system\/metrics\.ts$|sim\/|testing\/load\/|cli\/)/.test(name))
     .map((name) => pageText(`src/${name}`));
   const counted = sources.flatMap((text) => [...text.matchAll(/"(murmur_\w+)"/g)].map(([, name]) => name as string));

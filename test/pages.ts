@@ -3,11 +3,12 @@
  *
  * `node dist/test/pages.js` writes them again; pages.test.ts checks that they are up to date.
  */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { withBlock } from "../bench/shared/page-blocks.js";
 import { LIMITS } from "../src/core/config/limits.js";
 import { METRIC_GROUPS } from "../src/server/system/metrics.js";
+import { namesBelow } from "./names-below.js";
 import { clientLimitsTable, clientReference } from "./reference/client.js";
 import { commandTables } from "./reference/commands.js";
 import { errorsTable, routesTable } from "./reference/http.js";
@@ -45,7 +46,7 @@ export function pageText(page: string): string {
 const SIZES = ["keyBytesMax", "valueBytesMax", "batchItemsMax", "batchBytesMax", "listKeysMax", "rangeItemsMax"];
 
 function limitsTable(): string {
-  const pages = readdirSync(new URL("docs/", ROOT), { recursive: true, encoding: "utf8" }).filter(
+  const pages = namesBelow(new URL("docs/", ROOT)).filter(
     (name) => name.endsWith(".md") && !/^(reference\/)?(limits|client)/.test(name),
   );
   const texts = [...pages.map((name) => `docs/${name}`), "monitoring/alerts.yml"].map(pageText);

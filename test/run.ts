@@ -8,20 +8,11 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  chmodSync,
-  closeSync,
-  existsSync,
-  mkdtempSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { constants, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { namesBelow } from "./names-below.js";
 import type { FileTime } from "./run-files.js";
 import { GC_FLAGS, JIT_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
 
@@ -89,13 +80,16 @@ const ALONE = [
   "cluster/upgrade/",
 ];
 
+/** Windows has no groups of processes. There, the children of Node.js end with it unless they are detached. */
+const HAS_GROUPS = process.platform !== "win32";
+
 const V8_FLAGS = [...GC_FLAGS, ...JIT_FLAGS];
 
 /**
  * Only these tests reach a registry. The others run without NODE_EXTRA_CA_CERTS, because reading that file can take
  * longer than the rest of Node's start, and they start thousands of processes.
  */
-const INSTALLING = /fresh-project/;
+const INSTALLING = /fresh-project|wine/;
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 const isLong = process.argv.includes("--long");
@@ -103,7 +97,7 @@ const keepsGoing = process.argv.includes("--keep-going");
 const only = process.argv.slice(2).filter((word) => !word.startsWith("--"));
 
 const suffix = isLong ? ".long.ts" : ".test.ts";
-const sources = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
+const sources = namesBelow(join(root, "test"))
   .filter((name) => name.endsWith(suffix) && (only.length === 0 || only.some((word) => name.includes(word))))
   .sort();
 const missing = sources.map(compiled).find((file) => !existsSync(file));
@@ -262,7 +256,7 @@ async function run(
     cwd: root,
     env: files.some((file) => INSTALLING.test(file)) ? process.env : { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
     stdio: ["inherit", output, output],
-    detached: true,
+    detached: HAS_GROUPS,
   });
   if (isSimulation) runInIdleTime(runner);
   else if (isLong && DETERMINISTIC.some((start) => files[0]?.startsWith(compiled(start))))
@@ -301,7 +295,7 @@ function lowerPriority(runner: ChildProcess, priority: number): void {
 /** Ends the test runner and all processes that it and its tests have started. */
 function kill(runner: ChildProcess, signal: NodeJS.Signals): void {
   try {
-    if (runner.pid !== undefined) process.kill(-runner.pid, signal);
+    if (runner.pid !== undefined) process.kill(HAS_GROUPS ? -runner.pid : runner.pid, signal);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
   }

@@ -1,18 +1,19 @@
 /** Rules for the source code that the linter cannot check. Each failure names the file. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { LIMITS } from "../src/core/config/limits.js";
+import { namesBelow } from "./names-below.js";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
 /** A longer file has two subjects. */
 const FILE_LINES_MAX = 600;
 
 function filesBelow(folder: string): string[] {
-  return readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
+  return namesBelow(join(root, folder))
     .filter((name) => name.endsWith(".ts"))
     .map((name) => `${folder}/${name}`)
     .sort();

@@ -11,6 +11,7 @@ import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { finished, type Readable } from "node:stream";
 import { clearTimeout, setTimeout } from "node:timers";
 import { setTimeout as wait } from "node:timers/promises";
 import type { Command, NodeMessage, Numbered, View } from "./node-messages.js";
@@ -124,7 +125,10 @@ export class Forked {
       this.unconfirmed.delete(message.number);
     });
     this.ended = new Promise<string>((resolve) => {
-      this.child.once("close", (code, signal) => resolve(signal ?? `exit code ${code}`));
+      const onEnd = () => resolve(this.child.signalCode ?? `exit code ${this.child.exitCode}`);
+      this.child.once("close", onEnd);
+      // Node.js emits no "close" once the parent has closed the channel, as `terminate` does on Windows.
+      this.child.once("exit", () => this.child.connected || finished(this.child.stderr as Readable, onEnd));
       // This event also comes when a message is sent to a dead process. Only without a pid did the start fail.
       this.child.on("error", (error) => this.child.pid === undefined && resolve(error.message));
     }).then((ending) => {

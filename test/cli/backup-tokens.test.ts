@@ -7,6 +7,7 @@ import { test } from "node:test";
 import { within } from "../../src/cli/invocation.js";
 import { keepOutputPrivate } from "../../src/cli/setup/private-files.js";
 import { backupsIn, NewBackup } from "../../src/server/storage/backup-folder.js";
+import { POSIX } from "../posix.js";
 import { Machine } from "./backup-machine.js";
 import { FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
 
@@ -88,7 +89,7 @@ test("the last token of an administrator is revoked only with --force", async (c
   assert.equal(await revoke("root"), "0 DELETE ");
 });
 
-test("the new file that gets a token becomes private, and a log keeps its mode", () => {
+test("the new file that gets a token becomes private, and a log keeps its mode", POSIX, () => {
   const modeAfter = (content: string) => {
     const file = join(temporaryFolder(), "shop.token");
     writeFileSync(file, content, { mode: 0o644 });

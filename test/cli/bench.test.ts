@@ -31,7 +31,7 @@ function defaults(): BenchOptions {
   return commands.find((command) => command.name() === "bench")?.opts() as BenchOptions;
 }
 
-const COMPARING = settingsOf({ ...defaults(), compare: true, fault: "stall" });
+const COMPARING = settingsOf({ ...defaults(), compare: true, fault: "stall" }, "linux");
 
 /** So many rounds of a thousand reads, of which `slow` take `slowMs`, and the others 1 ms. */
 function rounds(count: number, slowMs: number, slow = 50): Counts[] {

@@ -55,7 +55,8 @@ describe("keys", () => {
     assert.equal(String(node.last.query), "r=ONE&timeout=500ms");
   });
 
-  test("a folder on stdin and an argument that is not UTF-8 are refused", async () => {
+  test("a folder on stdin and an argument that is not UTF-8 are refused", async (context) => {
+    if (process.platform !== "linux") return context.skip("only Linux shows the bytes of the arguments");
     const stdin = openSync(folder, "r");
     const put = spawnSync(process.execPath, [MAIN, "put", "users", "ada", "--node", node.url], {
       stdio: [stdin, "pipe", "pipe"],

@@ -193,7 +193,7 @@ test("what cannot be stored as it is in the file is refused", async () => {
     ['{"id":"a","n":"\\ud800"}', { value: "n" }, /half a character/],
     ['{"id":"a","n":[]}', { value: "n.length" }, /there is no n\.length/],
     ['[{"id":"a"},', {}, /the file is cut off/],
-    ['{"count":1,"items":[{"id":"a"}]}', {}, /in the list items, import that list: jq -c '\.items\[\]' FILE/],
+    ['{"count":1,"items":[{"id":"a"}]}', {}, /in the list items, import that list: jq -c ['"]\.items\[\]['"] FILE/],
     [`${line}"status":503,"found":false,"code":"unavailable"}`, { key: [] }, /could not read this key \(unavailable\)/],
     [`${line}"contentType":"a/b","value64":"not base64!"}`, { key: [] }, /not base64/],
     [`${line}"contentType":"text/plain","expiresAt":5,"value":"x"}`, { key: [] }, /expiresAt: expected a time/],

@@ -4,13 +4,16 @@ import { mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } fro
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { defaultFile, expectNoDataInPackage, projectAt } from "../../src/cli/connection/project.js";
+import { shellWord } from "../../src/cli/output/terminal.js";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
 import { parseClusterFile } from "../../src/server/cluster-file/cluster-file.js";
+import { POSIX } from "../posix.js";
 import { murmurIn, temporaryFolder } from "./harness.js";
 
 /** The search for a project ends below the home folder, so other files on this machine do not matter. */
 const home = realpathSync(temporaryFolder());
-process.env.HOME = home;
+const HOME = process.platform === "win32" ? "USERPROFILE" : "HOME";
+process.env[HOME] = home;
 let folders = 0;
 
 /** Makes a folder with these files: paths and their texts. A path that ends in a slash is a folder. */
@@ -50,17 +53,17 @@ test("the project is the whole workspace, else the nearest package, else the rep
 
 test("a package.json in the home folder does not make a project of the home folder", () => {
   const strayed = folderOf({ "package.json": manifest("stray"), "cluster.yaml": "", "work/": "" });
-  process.env.HOME = strayed;
+  process.env[HOME] = strayed;
   try {
     const work = join(strayed, "work");
     assert.deepEqual(projectAt(work), { root: work, name: "work", file: undefined });
     assert.equal(projectAt(strayed).file, join(strayed, "cluster.yaml"));
   } finally {
-    process.env.HOME = home;
+    process.env[HOME] = home;
   }
 });
 
-test("a broken link is the project's cluster file: the default cluster is not used instead", () => {
+test("a broken link is the project's cluster file: the default cluster is not used instead", POSIX, () => {
   const folder = folderOf({ "package.json": manifest("a") });
   symlinkSync(join(folder, "gone.yaml"), join(folder, "cluster.yaml"));
   assert.equal(projectAt(folder).file, join(folder, "cluster.yaml"));
@@ -101,14 +104,14 @@ test("init writes the file of the default cluster only once, and every folder of
   const path = join(folder, "cluster.yaml");
   const written = await run("init", "--json");
   assert.deepEqual(JSON.parse(written.stdout), { file: path, cluster: "true", data: join(folder, "data") });
-  assert.deepEqual(await check(), { file: "../cluster.yaml", ...before });
+  assert.deepEqual(await check(), { file: join("..", "cluster.yaml"), ...before });
   const text = readFileSync(path, "utf8");
   const again = await run("init");
   assert.deepEqual([again.code, readFileSync(path, "utf8")], [2, text]);
-  assert.match(again.stderr, /there is a cluster file already: \.\.\/cluster\.yaml/);
+  assert.match(again.stderr, /there is a cluster file already: \.\.[/\\]+cluster\.yaml/);
 });
 
-test("data lie below node_modules only if the cluster file says so", () => {
+test("data lie below node_modules only if the cluster file says so", POSIX, () => {
   const folder = folderOf({ "node_modules/murmurdb/": "", "linked/": "" });
   const installed = join(folder, "node_modules", "murmurdb");
   symlinkSync(join(folder, "linked"), join(folder, "node_modules", "link"));
@@ -125,7 +128,8 @@ test("data of an earlier release below node_modules stop the start", () => {
   const folder = folderOf({ "node_modules/murmurdb/data/n1/store.db": "" });
   const installed = join(folder, "node_modules", "murmurdb");
   const file = join(installed, "cluster.yaml");
-  const keep = `mv ${installed}/data ${folder} && cp ${file} ${folder}`;
+  const [data, to] = [join(installed, "data"), folder].map(shellWord);
+  const keep = `mv ${data} ${to} && cp ${shellWord(file)} ${to}`;
   assert.throws(
     () => expectNoDataInPackage(file, join(folder, "data")),
     ({ message }: Error) => message.includes(keep),

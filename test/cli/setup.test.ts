@@ -65,7 +65,7 @@ test("init --hosts makes a folder for each host with which its node can start, a
   const exposed = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
     (name) => /\.key$|tokens$/.test(name) && (statSync(join(folder, name)).mode & 0o077) !== 0,
   );
-  assert.deepEqual(exposed, []);
+  if (process.platform !== "win32") assert.deepEqual(exposed, []);
   assert.ok(!readdirSync(join(folder, "hosts", "db1", "tls")).includes("ca.key"), "the key of the authority stays");
   const again = await murmurIn(folder, words);
   assert.deepEqual([again.code, /nothing was written/.test(again.stderr)], [2, true]);
@@ -151,7 +151,7 @@ test("a node that was started in the wrong folder or on the wrong host says wher
   const path = written();
   assert.match(startTrouble(read(path), "n1", path) ?? "", /node\.crt is missing; `murmur certs`/);
   await issue(path);
-  assert.match(startTrouble(read(path), "n1", path) ?? "", /in \S+hosts\/db1; copy that folder to db1/);
+  assert.match(startTrouble(read(path), "n1", path) ?? "", /in \S+hosts[/\\]db1; copy that folder to db1/);
   const own = join(dirname(path), "hosts", "db1", "cluster.yaml");
   assert.equal(startTrouble(read(own), "n1", own), undefined);
   assert.match(startTrouble(read(own), "n2", own) ?? "", /not for n2, .*host of n1: `murmur node n1`/);

@@ -98,7 +98,7 @@ test("the history is private and bounded, and gets no secrets", () => {
   const secrets = [`put a b murmur_${"x".repeat(43)}`, "put a b sesame", "status --node http://a:b@c", " put a b c"];
   for (const line of ["status --token-file t", ...secrets, ""]) history.add(line);
   assert.deepEqual(history.read(), ["status --token-file t"]);
-  assert.equal(statSync(path).mode & 0o077, 0);
+  if (process.platform !== "win32") assert.equal(statSync(path).mode & 0o077, 0);
   writeFileSync(path, "old\n".repeat(HISTORY_LINES_MAX));
   history.add("new");
   assert.deepEqual([history.read()[0], history.read().length], ["new", HISTORY_LINES_MAX]);

@@ -133,9 +133,11 @@ test("a frame that arrives in small pieces costs linear time", () => {
     return Math.min(...times);
   };
   // Eight times the bytes. Copying the whole frame for each piece would take 64 times as long.
+  // Windows counts CPU time in ticks of 16 ms.
+  const tickMs = process.platform === "win32" ? 16 : 1;
   const small = leastMsFor(500_000);
   const large = leastMsFor(4_000_000);
-  assert.ok(large < 30 * Math.max(small, 1), `${small} ms, then ${large} ms`);
+  assert.ok(large < 30 * Math.max(small, tickMs), `${small} ms, then ${large} ms`);
 });
 
 test("small payloads share one buffer, large ones are not copied", () => {

@@ -147,6 +147,7 @@ export async function put(
   const { cluster, name } = await openForKey(bucket, key, options);
   const body = await valueBytes(value, options.file);
   const contentType = options.contentType ?? contentTypeOf(body, options.asJson);
+  if (value !== undefined && options.contentType === undefined) warnOfBrokenJson(value);
   const answer = await askAboutKey(cluster, bucket, key, options, {
     method: "PUT",
     path: keyPath(bucket, key),
@@ -296,6 +297,17 @@ export function contentTypeOf(body: Buffer, asJson = false): string {
   }
   if (asJson || (typeof value === "object" && value !== null)) return "application/json";
   return isUtf8(body) ? "text/plain; charset=utf-8" : "application/octet-stream";
+}
+
+/** What is left of an object or a list when a shell has taken its double quotes, or has kept the single ones around it. */
+const LIKE_JSON = /^'?(\{[^:]*:.*\}|\[[^,]*,.*\])'?$/s;
+
+function warnOfBrokenJson(value: string): void {
+  if (!LIKE_JSON.test(value) || tryParseJson(value) !== undefined) return;
+  say(
+    "warning: the value looks like JSON but is not, so it is sent as text. If your shell has taken its quotes, as " +
+      "those of Windows do, use --file or murmur shell. If you mean text, add --content-type text/plain",
+  );
 }
 
 /** The headers of a write that is done only under a condition. */

@@ -1,11 +1,13 @@
 /**
  * The command that `murmur lock` runs. It has a process group of its own, so that a signal reaches all that it has
- * started: a shell script that is stopped alone leaves its present step running. Windows has no such groups.
+ * started: a shell script that is stopped alone leaves its present step running. Windows has no such groups: see
+ * windows.ts.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import type { Writable } from "node:stream";
 import { invocation } from "../invocation.js";
 import { sayFailure, shown } from "../output/terminal.js";
+import { killTree, spawnOnWindows } from "./windows.js";
 
 const HAS_GROUPS = process.platform !== "win32";
 /** The exit codes of shells for a command that is not there, and for one that cannot run. */
@@ -34,7 +36,8 @@ export class Job {
   ) {
     // The watchdog comes first, because starting a process takes long enough for a kill in between.
     const watchdog = HAS_GROUPS ? startWatchdog(graceMs) : undefined;
-    this.child = spawn(file, words, { stdio: "inherit", detached: HAS_GROUPS, env: { ...invocation().env, ...more } });
+    const options = { stdio: "inherit", env: { ...invocation().env, ...more } } as const;
+    this.child = HAS_GROUPS ? spawn(file, words, { ...options, detached: true }) : spawnOnWindows(file, words, options);
     if (this.child.pid !== undefined) watchdog?.write(`${this.child.pid}\n`);
     // Ctrl-Z would pause the renewals, but not the command.
     process.on("SIGTSTP", ignore);
@@ -57,7 +60,9 @@ export class Job {
     const { pid } = this.child;
     if (pid === undefined || this.hasEnded) return;
     try {
-      process.kill(HAS_GROUPS ? -pid : pid, signal);
+      if (HAS_GROUPS) process.kill(-pid, signal);
+      // The console of Windows gives Ctrl-C to the command itself, which may want to clean up.
+      else if (signal !== "SIGINT") killTree(pid);
     } catch {
       // All its processes have ended just now.
     }

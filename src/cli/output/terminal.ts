@@ -6,12 +6,13 @@
  */
 
 import { styleText } from "node:util";
-import { counted, grouped, shellWord } from "../../util/words.js";
+import { counted, grouped, shellWord as posixWord } from "../../util/words.js";
 import { invocation, type OutputStream } from "../invocation.js";
 import { jsonLine, visible } from "./one-line.js";
 import { blocksOf, GAP, width, widthsOf } from "./width.js";
+import { windowsWord } from "./windows-word.js";
 
-export { counted, grouped, shellWord };
+export { counted, grouped };
 
 type Format = Parameters<typeof styleText>[0];
 
@@ -146,6 +147,11 @@ function ownName(): string {
 /** Our own advice, with the commands in it as the reader has to type them. They begin a line, or are in backticks. */
 export function asTyped(advice: string): string {
   return advice.replace(/(?<=^|`)murmur(?= )/gm, ownName());
+}
+
+/** Quotes a word of a printed command for the shell into which the reader will copy it. */
+export function shellWord(word: string): string {
+  return process.platform === "win32" && !invocation().isInShell ? windowsWord(word) : posixWord(word);
 }
 
 /** The options of a printed command. One that is undefined or false is left out, and one that is true has no value. */

@@ -27,6 +27,8 @@ interface UpOptions {
 const STOP_GRACE_MS = 3000;
 /** After this time, the nodes that are still starting are named. */
 const START_EXPECTED_MS = 5000;
+/** No way to quote JSON works in all shells of Windows. */
+const FIRST_VALUE = process.platform === "win32" ? "Lovelace" : '{"name":"Ada"}';
 
 export async function up(options: UpOptions): Promise<ExitCode> {
   keepDataReadable(options);
@@ -144,7 +146,7 @@ function welcome(
   const { config: file } = options;
   const first = ready[0] as ReadyReport;
   print(`You can use any node, such as ${paint("bold", first.http)}. Try:\n`);
-  print(`  ${commandLine("put", ["users", "ada", '{"name":"Ada"}'], { config: file })}`);
+  print(`  ${commandLine("put", ["users", "ada", FIRST_VALUE], { config: file })}`);
   print(`  ${commandLine("get", ["users", "ada"], { trace: true, config: file })}`);
   print(`  ${commandLine("status", [], { config: file })}`);
   if (playground !== undefined) {

@@ -119,7 +119,7 @@ function sayNext({ nodes, written }: IssuedFiles, change: AuthorityChange): void
 
 /** The first copy makes the folder `murmur`; later ones go into it. */
 export function copyCommand(folder: string, host: string, when: "first" | "renewed"): string {
-  const source = shellWord(relative("", folder));
+  const source = shellWord(relative("", folder).replaceAll(sep, "/"));
   const target = (place: string) => (host.includes(":") ? `'[${host}]:${place}'` : `${host}:${place}`);
   return when === "first" ? `scp -rp ${source} ${target("murmur")}` : `scp -rp ${source}/* ${target("murmur/")}`;
 }

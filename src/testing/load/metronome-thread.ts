@@ -18,6 +18,8 @@ const RINGS_PER_SECOND_MAX = 5_000;
 const BUNCH_MS = 1;
 const isFast = plan.arrivals.kind === "poisson" && plan.arrivals.perSecond > RINGS_PER_SECOND_MAX;
 const gapMs = isFast ? BUNCH_MS : 0;
+/** Windows wakes a sleeper only every 15.6 ms, which would count as latency. There the end of each wait is spent awake. */
+const AWAKE_MS = process.platform === "win32" ? 16 : 0;
 const asleep = new Int32Array(new SharedArrayBuffer(4));
 
 port.postMessage(0);
@@ -25,9 +27,10 @@ Atomics.wait(flags, HAS_BEGUN, 0);
 const beginMs = startMs[0] as number;
 
 function ringAt(dueMs: number): void {
-  const restMs = beginMs + dueMs - sharedNowMs();
+  const restMs = beginMs + dueMs - AWAKE_MS - sharedNowMs();
   // Sleeps for `restMs`, because nothing ever notifies `asleep`.
   if (restMs > 0) Atomics.wait(asleep, 0, 0, restMs);
+  while (AWAKE_MS > 0 && sharedNowMs() < beginMs + dueMs);
   if (Atomics.exchange(flags, IS_RINGING, 1) === 0) port?.postMessage(0);
 }
 

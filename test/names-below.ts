@@ -1,0 +1,8 @@
+/** Lists folders in the same way on every system. */
+import { readdirSync } from "node:fs";
+import { sep } from "node:path";
+
+/** The paths of all files and folders below a folder, relative to it, and with slashes on Windows too. */
+export function namesBelow(folder: string | URL): string[] {
+  return readdirSync(folder, { recursive: true, encoding: "utf8" }).map((name) => name.replaceAll(sep, "/"));
+}
