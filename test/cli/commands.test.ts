@@ -248,9 +248,9 @@ describe("help and config", () => {
   test("--help begins with examples and lists all commands", async () => {
     const { code, stdout, stderr } = await murmur(["--help"]);
     assert.deepEqual([code, stderr], [0, ""]);
-    assert.match(stdout, /^Examples:\n {2}murmur up\n/);
+    assert.match(stdout, /^Examples:\n {2}murmur up /);
     const commands = [...stdout.matchAll(/^ {2}([a-z][a-z-]*) /gm)].map(([, name]) => name);
-    assert.deepEqual(commands.slice(4, 12), ["up", "node", "init", "certs", "config", "shell", "get", "keys"]);
+    assert.deepEqual(commands.slice(10, 18), ["up", "node", "init", "certs", "config", "shell", "get", "keys"]);
     const declared = buildProgram({ exitCode: 0, json: false }).commands.map((command) => command.name());
     assert.deepEqual(
       declared.filter((name) => !commands.includes(name)),

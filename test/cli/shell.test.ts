@@ -26,7 +26,7 @@ test("a command goes on in the next line while a quote, a brace or a backslash i
   for (const text of ["put a b {", 'put a b [{"c": "]"},\n1', "put a b 'c", 'put a b "c\n', "get a \\", "put a;b {"])
     assert.ok(isUnfinished(text), text);
   for (const text of ["get a b # it's", "get a b;", "put a b c{", "get a \\\n"]) assert.ok(!isUnfinished(text), text);
-  assert.deepEqual(wordsOf("put \\\n  a\\\nb 'c\nd' \"e\\\nf\" {\n}"), ["put", "ab", "c\nd", "ef", "{\n}"]);
+  assert.deepEqual(wordsOf("put \\\n  a\\\nb 'c\nd' \"e\\\nf\" {\n}", false), ["put", "ab", "c\nd", "ef", "{\n}"]);
 });
 
 test("on Windows, paths keep their backslashes", () => {

@@ -18,9 +18,11 @@ import {
   visible,
   wordFor,
 } from "../../src/cli/output/one-line.js";
-import { commandLine, shellWord } from "../../src/cli/output/terminal.js";
+import { commandLine } from "../../src/cli/output/terminal.js";
 import { blocksOf, cut, width } from "../../src/cli/output/width.js";
 import { buildProgram } from "../../src/cli/program.js";
+import { shellWord } from "../../src/util/words.js";
+import { POSIX } from "../posix.js";
 
 const STRANGE = [
   "plain-1.2_3",
@@ -61,7 +63,7 @@ test("a word for a shell is quoted only if it has to be", () => {
   ]);
 });
 
-test("bash reads back each quoted word as it was", (context) => {
+test("bash reads back each quoted word as it was", POSIX, (context) => {
   const script = `printf '%s\\0' ${STRANGE.map(shellWord).join(" ")}`;
   const { stdout, error } = spawnSync("bash", ["--norc", "-c", script], { encoding: "utf8" });
   if (error !== undefined) return context.skip("no bash");
@@ -71,7 +73,8 @@ test("bash reads back each quoted word as it was", (context) => {
 test("a printed command has its options, and arguments that begin with a dash stay arguments", () => {
   const options = { pick: "N", context: "Y29u", sort: "a b", trace: true, json: false, node: undefined };
   const rest = "--pick N --context Y29u --sort 'a b' --trace";
-  const line = (...words: string[]) => commandLine("resolve", words, options).replace(/^npx /, "");
+  // Windows has double quotes.
+  const line = (...words: string[]) => commandLine("resolve", words, options).replace(/^npx /, "").replaceAll('"', "'");
   assert.equal(line("carts", "x;y"), `murmur resolve carts 'x;y' ${rest}`);
   assert.equal(line("carts", "-x"), `murmur resolve ${rest} -- carts -x`);
   const program = buildProgram({ exitCode: 0, json: false });
