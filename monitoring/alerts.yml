@@ -21,7 +21,7 @@ groups:
       # The results are the codes that are no fault of the client. A node that stops answers `draining`, and clients go on elsewhere.
       - alert: MurmurReadsFail
         expr: |
-          sum by (job, instance) (rate(murmur_reads_total{result=~"internal|unavailable|failed|data-lost|overloaded|clock-skew|timeout|disk-full"}[5m]))
+          sum by (job, instance) (rate(murmur_reads_total{result=~"internal|unavailable|behind|failed|data-lost|overloaded|clock-skew|timeout|disk-full"}[5m]))
             / sum by (job, instance) (rate(murmur_reads_total[5m])) > 0.01
         for: 5m
         labels: { severity: critical }
@@ -31,7 +31,7 @@ groups:
 
       - alert: MurmurWritesFail
         expr: |
-          sum by (job, instance) (rate(murmur_writes_total{result=~"internal|unavailable|failed|data-lost|overloaded|clock-skew|timeout|disk-full"}[5m]))
+          sum by (job, instance) (rate(murmur_writes_total{result=~"internal|unavailable|behind|failed|data-lost|overloaded|clock-skew|timeout|disk-full"}[5m]))
             / sum by (job, instance) (rate(murmur_writes_total[5m])) > 0.01
         for: 5m
         labels: { severity: critical }
@@ -41,7 +41,7 @@ groups:
 
       - alert: MurmurRequestsRefused
         expr: |
-          sum by (job, instance) (rate(murmur_requests_refused_total{code=~"internal|unavailable|failed|data-lost|overloaded|clock-skew|timeout|disk-full"}[5m]))
+          sum by (job, instance) (rate(murmur_requests_refused_total{code=~"internal|unavailable|behind|failed|data-lost|overloaded|clock-skew|timeout|disk-full"}[5m]))
             / sum by (job, instance) (rate(murmur_request_seconds_count[5m])) > 0.01
         for: 5m
         labels: { severity: warning }
@@ -174,7 +174,7 @@ groups:
 
       - alert: MurmurIndexQueriesFail
         expr: |
-          sum by (job, instance) (rate(murmur_pages_total{operation="find", result=~"internal|unavailable|failed|data-lost|overloaded|clock-skew|timeout|disk-full"}[5m]))
+          sum by (job, instance) (rate(murmur_pages_total{operation="find", result=~"internal|unavailable|behind|failed|data-lost|overloaded|clock-skew|timeout|disk-full"}[5m]))
             / sum by (job, instance) (rate(murmur_pages_total{operation="find"}[5m])) > 0.01
         for: 5m
         labels: { severity: warning }
