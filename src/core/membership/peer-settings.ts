@@ -13,6 +13,7 @@ import {
   declaredIn,
   differencesOf,
   hasExactKeys,
+  haveEqualFiles,
   isBarred,
   isUnknownTo,
   type NodeAddress,
@@ -25,6 +26,13 @@ function hasState(settings: SharedSettings | undefined): boolean {
   return (settings?.standing?.step ?? 0) > 0;
 }
 
+/** The settings of one or more peers with equal cluster files. They are kept, and compared with this node's, once. */
+interface Variant {
+  readonly settings: SharedSettings;
+  readonly differences: readonly SettingDifference[];
+  readonly ofOtherKind: readonly string[];
+}
+
 export class PeerSettings {
   /** When each former member left, as the cluster log has it. */
   departures: Readonly<Record<NodeId, Departure>> = {};
@@ -35,6 +43,7 @@ export class PeerSettings {
    * is shown for them.
    */
   private readonly settingsOf = new Map<NodeId, SharedSettings>();
+  private readonly variantOf = new Map<NodeId, Variant>();
   /**
    * The differences that were logged for each peer. Every reconnection finds them again, and must not repeat the line.
    */
@@ -98,19 +107,25 @@ export class PeerSettings {
 
   /** A peer has connected. `settings` is undefined for a peer of an older release. */
   learn(peer: NodeId, settings: SharedSettings | undefined): void {
-    if (settings === undefined) this.settingsOf.delete(peer);
-    else this.settingsOf.set(peer, settings);
+    const variant = settings && this.variantWith(settings);
+    if (settings === undefined || variant === undefined) {
+      this.settingsOf.delete(peer);
+      this.variantOf.delete(peer);
+    } else {
+      const { address, standing, commonAbilities } = settings;
+      this.settingsOf.set(peer, { ...variant.settings, address, standing, commonAbilities });
+      this.variantOf.set(peer, variant);
+    }
     this.lacking = this.findLacking();
     this.ofOtherKind.clear();
-    for (const [node, theirs] of this.settingsOf) {
-      for (const name of bucketsOfOtherKind(this.own, theirs))
-        this.ofOtherKind.set(name, [...(this.ofOtherKind.get(name) ?? []), node]);
+    for (const [node, { ofOtherKind }] of this.variantOf) {
+      for (const name of ofOtherKind) this.ofOtherKind.set(name, [...(this.ofOtherKind.get(name) ?? []), node]);
     }
     this.withOtherRedisKeys = [...this.settingsOf].flatMap(([node, theirs]) =>
       hasExactKeys(theirs) === hasExactKeys(this.own) ? [] : node,
     );
     // A node that asks for the state announces its file, and has the cluster's settings at its next connection.
-    const differences = settings === undefined || this.isAdopting(settings) ? [] : differencesOf(this.own, settings);
+    const differences = variant === undefined || this.isAdopting(settings as SharedSettings) ? [] : variant.differences;
     const known = this.logged.get(peer);
     const sentences = new Set<string>();
     for (const { field, ours, theirs } of differences) {
@@ -160,18 +175,26 @@ export class PeerSettings {
 
   /** Where the settings of peers differ from those of this node. */
   differences(): ({ readonly node: NodeId } & SettingDifference)[] {
-    return [...this.settingsOf].flatMap(([node, settings]) =>
-      differencesOf(this.own, settings).map((difference) => ({ node, ...difference })),
-    );
+    return [...this.variantOf].flatMap(([node, { differences }]) => differences.map((each) => ({ node, ...each })));
+  }
+
+  private variantWith(settings: SharedSettings): Variant {
+    const { own } = this;
+    const known = [...new Set(this.variantOf.values())].find((each) => haveEqualFiles(each.settings, settings));
+    if (known !== undefined) return known;
+    return { settings, differences: differencesOf(own, settings), ofOtherKind: bucketsOfOtherKind(own, settings) };
   }
 
   private findLacking(): Map<string, readonly NodeId[]> {
-    const all = [[this.self, this.own] as const, ...this.settingsOf];
+    const nodesWith = new Map([[this.own, [this.self]]]);
+    for (const [node, { settings }] of this.variantOf)
+      nodesWith.set(settings, [...(nodesWith.get(settings) ?? []), node]);
+    const all = [...nodesWith];
     const lacking = new Map<string, readonly NodeId[]>();
-    for (const [, settings] of all) {
+    for (const [settings] of all) {
       for (const name of settings.buckets.keys()) {
         if (lacking.has(name)) continue;
-        const nodes = all.flatMap(([node, each]) => (isUnknownTo(each, name, settings) ? node : []));
+        const nodes = all.flatMap(([each, nodes]) => (isUnknownTo(each, name, settings) ? nodes : []));
         if (nodes.length > 0) lacking.set(name, nodes.sort());
       }
     }

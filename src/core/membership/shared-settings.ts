@@ -265,6 +265,17 @@ function soleReplication(ours: SharedSettings, theirs: SharedSettings): { field:
   return undefined;
 }
 
+/** Whether two nodes differ at most in what they tell of themselves. */
+export function haveEqualFiles(ours: SharedSettings, theirs: SharedSettings): boolean {
+  return (["node", "defaults", "buckets", "redeclared"] as const).every((part) => areEqual(ours[part], theirs[part]));
+}
+
+function areEqual(one: unknown, other: unknown): boolean {
+  if (one === other) return true;
+  if (!(one instanceof Map && other instanceof Map) || one.size !== other.size) return false;
+  return [...one].every(([name, value]) => areEqual(value, other.get(name)));
+}
+
 /** All differences, by field. A bucket that one node does not know is a single difference. */
 export function differencesOf(ours: SharedSettings, theirs: SharedSettings): SettingDifference[] {
   // A name that only one of them has belongs to a later release.
