@@ -85,6 +85,7 @@ export const ABILITIES = [
   "id-pages", // pages with the older ids of busy agreed cells (core/crdt/id-page.ts)
   "indexes", // secondary indexes
   "log", // core/rpc/log-messages.ts
+  "long-settings", // settings that follow the facts of a handshake, because they do not fit beside them
   "pubsub", // core/rpc/pubsub-messages.ts
   "quiet", // connections with few heartbeats (server/transport/connection.ts)
   "recent-keys", // the message `sync-recent`

@@ -12,7 +12,7 @@
  * An end that waits for no answer is that many times more patient.
  *
  * Invariants:
- * - Before the handshake has ended, at most one small message is kept in memory.
+ * - Before the peer has proved that it knows the secret, at most one small message is kept in memory.
  * - Malformed bytes close this connection, and affect no other.
  * - `onClosed` comes last, exactly once.
  */
@@ -138,6 +138,7 @@ export class Connection {
 
   private onHandshake(message: Uint8Array): void {
     const { toSend, end } = this.handshake.onMessage(message);
+    if (this.handshake.awaitsLongMessage) this.parser.payloadBytesMax = this.limits.frameBytesMax;
     if (toSend.length > 0) this.write(toSend);
     if (end !== undefined) this.onHandshakeEnd(end);
   }

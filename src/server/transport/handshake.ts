@@ -14,6 +14,8 @@
  *   their settings one by one, with all buckets. An older release does not understand that, and gets one fact that
  *   stands for all buckets.
  * - The facts end with the names of the sender's abilities, if both hellos say that they understand that.
+ * - Settings that are too long to go with the facts follow them, when both sides have proved themselves. The dialler
+ *   sends a digest of its buckets, and then each side its settings. These leave out the buckets if they are equal.
  * - If the two disagree, one of them is probably misconfigured: the one that no member has accepted yet, otherwise the
  *   one that started later. So a hello says how long its sender runs, and whether a member has accepted it ("settled").
  */
@@ -29,7 +31,7 @@ import {
 } from "../../core/membership/shared-settings.js";
 import { ABILITIES, type Ability, type NodeId } from "../../core/ports.js";
 import { assert, unreachable } from "../../util/assert.js";
-import { MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
+import { equalBytes, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
 import type { Random } from "../../util/seeded-random.js";
 import { type Difference, isAboutRemoval, REMOVED, type Refusal, tooOld } from "./refusals.js";
 
@@ -85,22 +87,43 @@ function readFacts(reader: Reader): Facts {
 const BUCKETS = "buckets";
 /** The facts that an empty node takes from the cluster. */
 const ADOPTED = ["replication", "layout"];
-/** The largest size of the settings when unpacked. Compressed, those of 1000 buckets take about 4 KiB of a message. */
+/** The largest size of the settings when unpacked, if they go with the facts. Earlier releases take no more. */
 const SETTINGS_BYTES_MAX = 1024 * 1024;
+/** The same if they follow the facts. A bucket takes about 170 bytes. */
+const LONG_SETTINGS_BYTES_MAX = 32 * 1024 * 1024;
+/** Room for the parts of a message beside facts and abilities: its kind and its MAC. */
+const KIND_AND_MAC_BYTES = 64;
 
 /** Encodes the facts and settings for a peer that understands settings. */
-export function writeSettings(facts: Facts, settings: SharedSettings): Uint8Array {
+function writeSettings(facts: Facts, settings: SharedSettings): Uint8Array {
   const others = writeFacts(facts.filter(([field]) => field !== BUCKETS));
-  return new Writer()
-    .raw(others)
-    .long(deflateRawSync(settingsText(settings)))
-    .finish();
+  return new Writer().raw(others).long(packed(settings)).finish();
 }
 
-function readSettings(reader: Reader): SharedSettings {
-  const packed = reader.long();
+/** Whether the settings cannot go with the facts, in a message of `bytesMax`. */
+export function areTooLong(facts: Facts, settings: SharedSettings, bytesMax: number): boolean {
+  const bytes = KIND_AND_MAC_BYTES + writeSettings(facts, settings).length + writeAbilities().length;
+  return bytes > bytesMax || settingsText(settings).length > SETTINGS_BYTES_MAX;
+}
+
+function packed(settings: SharedSettings): Uint8Array {
+  return deflateRawSync(settingsText(settings));
+}
+
+/** The buckets of a process never change, so all its handshakes share their digest. */
+const digests = new WeakMap<SharedSettings["buckets"], Uint8Array>();
+
+function digestOfBuckets({ buckets, redeclared }: SharedSettings): Uint8Array {
+  const text = () => settingsText({ node: new Map(), defaults: new Map(), buckets, redeclared });
+  const digest = digests.get(buckets) ?? createHash("sha256").update(text()).digest();
+  digests.set(buckets, digest);
+  return digest;
+}
+
+function readSettings(reader: Reader, bytesMax: number): SharedSettings {
+  const bytes = reader.long();
   try {
-    return parseSettings(inflateRawSync(packed, { maxOutputLength: SETTINGS_BYTES_MAX }).toString());
+    return parseSettings(inflateRawSync(bytes, { maxOutputLength: bytesMax }).toString());
   } catch (error) {
     if (error instanceof MalformedBytes) throw error;
     throw new MalformedBytes("settings that cannot be unpacked");
@@ -204,8 +227,8 @@ const ABILITY_BITS: ReadonlyMap<Ability, number> = new Map([
  */
 const NAMES_ABILITIES = 128;
 
-const KIND = { hello: 1, proof: 2, facts: 3, welcome: 4, refused: 5 } as const;
-type Awaited = "hello" | "proof" | "facts" | "welcome" | "nothing";
+const KIND = { hello: 1, proof: 2, facts: 3, welcome: 4, refused: 5, digest: 6, settings: 7 } as const;
+type Awaited = "hello" | "proof" | "facts" | "digest" | "settings" | "welcome" | "nothing";
 
 /** The data of this node for all its handshakes. */
 export interface Party {
@@ -213,8 +236,10 @@ export interface Party {
   /** A random id of this process. */
   readonly instance: Uint8Array;
   readonly facts: Facts;
-  /** This node's settings, or undefined if they do not fit into a message. Only the facts are compared then. */
+  /** This node's settings. Without them only the facts are compared. */
   readonly settings?: SharedSettings | undefined;
+  /** Whether the settings are too long to go with the facts. Earlier releases then compare only those. */
+  readonly hasLongSettings?: boolean;
   /** The key for the MACs of messages, or undefined if they have no MAC. */
   readonly secret: Uint8Array | undefined;
   /** Whether this node takes connections with TLS. */
@@ -312,6 +337,11 @@ export class Handshake {
     this.ageMs = Math.floor(party.ageMs());
   }
 
+  /** Whether the next message may exceed `handshakeBytesMax`. The peer has proved itself by then. */
+  get awaitsLongMessage(): boolean {
+    return this.awaits === "settings";
+  }
+
   /** The first messages to send: only the dialler has one. */
   open(): readonly Uint8Array[] {
     if (this.dialled === undefined) return [];
@@ -332,6 +362,10 @@ export class Handshake {
           return this.onProof(message);
         case "facts":
           return this.onFacts(message);
+        case "digest":
+          return this.onDigest(message);
+        case "settings":
+          return this.onSettings(message);
         case "welcome":
           return this.onWelcome(message);
         default:
@@ -395,18 +429,53 @@ export class Handshake {
     const body = this.verify(KIND.facts, message);
     if (body === undefined) return this.refuseSecret();
     this.readTheirs(new Reader(body));
+    const { settings } = this.party;
+    const ownFacts = () => this.withMac(KIND.facts, this.ownFacts());
+    if (settings === undefined || this.theirSettings !== undefined || !this.namedAbilities?.has("long-settings"))
+      return this.decide(ownFacts);
+    if (this.role === "acceptor") return this.await("digest", []);
+    return this.await("settings", [ownFacts(), this.withMac(KIND.digest, digestOfBuckets(settings))]);
+  }
+
+  private onDigest(message: Uint8Array): HandshakeStep {
+    const digest = this.verify(KIND.digest, message);
+    if (digest === undefined) return this.refuseSecret();
+    const areBucketsEqual = equalBytes(digest, digestOfBuckets(this.party.settings as SharedSettings));
+    return this.await("settings", [this.settingsMessage(areBucketsEqual)]);
+  }
+
+  private onSettings(message: Uint8Array): HandshakeStep {
+    const body = this.verify(KIND.settings, message);
+    if (body === undefined) return this.refuseSecret();
+    const { buckets, redeclared } = this.party.settings as SharedSettings;
+    const reader = new Reader(body);
+    const areBucketsEqual = reader.u8() === 1;
+    const told = readSettings(reader, LONG_SETTINGS_BYTES_MAX);
+    this.theirSettings = areBucketsEqual ? { ...told, buckets, redeclared } : told;
+    this.theirFacts = this.theirFacts.filter(([field]) => field !== BUCKETS);
+    return this.decide(() => this.settingsMessage(areBucketsEqual));
+  }
+
+  private settingsMessage(areBucketsEqual: boolean): Uint8Array {
+    const settings = this.party.settings as SharedSettings;
+    const told = areBucketsEqual ? { ...settings, buckets: new Map(), redeclared: undefined } : settings;
+    return this.withMac(KIND.settings, new Writer().u8(Number(areBucketsEqual)).long(packed(told)).finish());
+  }
+
+  /** The peer has told all about itself. A dialler that agrees sends `lastMessage`, by which the acceptor decides. */
+  private decide(lastMessage: () => Uint8Array): HandshakeStep {
     const difference = this.factsDifference();
     if (difference !== undefined) return this.refuse(difference);
-    if (this.role === "dialler") return this.await("welcome", [this.withMac(KIND.facts, this.ownFacts())]);
+    if (this.role === "dialler") return this.await("welcome", [lastMessage()]);
     const { from, instance } = this.other();
     const objection = this.party.admit(from, instance, this.theirSettings);
     if (objection !== undefined) return this.refuse(objection);
     return this.accept([this.withMac(KIND.welcome, NO_BYTES)]);
   }
 
-  /** This node's settings, if both nodes tell them. */
+  /** This node's settings, if both nodes tell them with their facts. */
   private sharedSettings(): SharedSettings | undefined {
-    return this.other().abilities.has("settings") ? this.party.settings : undefined;
+    return this.other().abilities.has("settings") && !this.party.hasLongSettings ? this.party.settings : undefined;
   }
 
   private ownFacts(): Uint8Array {
@@ -416,23 +485,27 @@ export class Handshake {
   }
 
   private ownAbilities(): Ability[] {
-    const { settings, hasTls } = this.party;
-    return ABILITIES.filter((each) => (each !== "settings" || settings !== undefined) && (each !== "tls" || hasTls));
+    const { settings, hasLongSettings, hasTls } = this.party;
+    const has: Partial<Record<Ability, boolean>> = {
+      settings: settings !== undefined && !hasLongSettings,
+      "long-settings": settings !== undefined,
+      tls: hasTls === true,
+    };
+    return ABILITIES.filter((each) => has[each] ?? true);
   }
 
   private readTheirs(reader: Reader): void {
     this.theirFacts = readFacts(reader);
-    if (this.sharedSettings() !== undefined) this.theirSettings = readSettings(reader);
+    if (this.sharedSettings() !== undefined) this.theirSettings = readSettings(reader, SETTINGS_BYTES_MAX);
     if (this.other().namesAbilities) this.namedAbilities = readAbilities(reader);
     reader.end();
   }
 
   private factsDifference(): Difference | undefined {
-    const { facts, clusterLog, requiredAbilities = [] } = this.party;
+    const { facts, settings, clusterLog, requiredAbilities = [] } = this.party;
     const lacking = [...requiredAbilities].filter((ability) => this.namedAbilities?.has(ability) !== true);
     if (lacking.length > 0) return tooOld(lacking);
     const { theirFacts, theirSettings } = this;
-    const settings = this.sharedSettings();
     if (settings === undefined || theirSettings === undefined) return firstDifference(facts, theirFacts);
     const others = facts.filter(([field]) => field !== BUCKETS);
     if (clusterLog?.isAdopting(theirSettings)) {

@@ -17,26 +17,14 @@ import { assert } from "../../util/assert.js";
 import type { Random } from "../../util/seeded-random.js";
 import { atEndOfPass } from "../system/end-of-pass.js";
 import { Acceptor } from "./acceptor.js";
-import {
-  abridged,
-  type Facts,
-  newInstance,
-  type Party,
-  writeAbilities,
-  writeFacts,
-  writeSettings,
-} from "./handshake.js";
+import { abridged, areTooLong, type Facts, newInstance, type Party, writeFacts } from "./handshake.js";
 import { Link, type LinkContext } from "./link.js";
 import { PeerSecurity } from "./peer-security.js";
 import { PeerVerdicts } from "./peer-verdicts.js";
 import type { Refusal } from "./refusals.js";
 
-/** Room for the parts of a message beside the settings: its kind and its MAC. */
-const KIND_AND_MAC_BYTES = 64;
 /** The most nodes that may be connected without being members. */
 const VISITORS_MAX = 256;
-const TOO_LONG =
-  "the settings of the buckets do not fit into a message of handshakeBytesMax: only nodes with the same buckets can join, and other differences are not reported; raise this limit on all nodes";
 
 export interface TcpTransportOptions {
   readonly self: NodeId;
@@ -99,10 +87,6 @@ export class TcpTransport implements Transport {
       2 * writeFacts(facts).length <= limits.handshakeBytesMax,
       "the facts must fit into a message of the handshake",
     );
-    const settings = peerSettings?.own;
-    const roomBytes = limits.handshakeBytesMax - KIND_AND_MAC_BYTES - writeAbilities().length;
-    const fits = settings !== undefined && writeSettings(facts, settings).length <= roomBytes;
-    if (settings !== undefined && !fits) log.warn(TOO_LONG);
     const startMs = clock.nowMs();
     const peerVerdicts = new PeerVerdicts(clock, limits, log, options.onVerdict);
     const party: Party = {
@@ -110,8 +94,9 @@ export class TcpTransport implements Transport {
       instance: newInstance(random),
       facts,
       get settings() {
-        return fits ? peerSettings?.own : undefined;
+        return peerSettings?.own;
       },
+      hasLongSettings: peerSettings !== undefined && areTooLong(facts, peerSettings.own, limits.handshakeBytesMax),
       clusterLog: peerSettings,
       requiredAbilities: peerSettings?.requiredAbilities,
       secret,

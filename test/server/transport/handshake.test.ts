@@ -276,7 +276,7 @@ describe("abilities", () => {
   const FLAGS_FROM_END = 9;
   const NAMES_ABILITIES = 128;
   const abilitiesIn = (end: HandshakeEnd | undefined) => (end?.kind === "accepted" ? [...end.abilities].sort() : end);
-  const usual = ABILITIES.filter((ability) => ability !== "settings" && ability !== "tls").sort();
+  const usual = ABILITIES.filter((ability) => !ability.endsWith("settings") && ability !== "tls").sort();
 
   test("both nodes learn what the other can do", () => {
     const { dialler, acceptor } = talk(party("n1", { secret: SECRET, hasTls: true }), party("n2", { secret: SECRET }));

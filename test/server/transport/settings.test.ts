@@ -14,7 +14,14 @@ import { computeLayout, type Layout } from "../../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../../src/core/ring/ring.js";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { factsOf } from "../../../src/server/start.js";
-import { Handshake, type HandshakeEnd, newInstance, type Party } from "../../../src/server/transport/handshake.js";
+import {
+  abridged,
+  areTooLong,
+  Handshake,
+  type HandshakeEnd,
+  newInstance,
+  type Party,
+} from "../../../src/server/transport/handshake.js";
 import { SimRandom } from "../../../src/sim/random.js";
 
 const random = new SimRandom("settings");
@@ -41,8 +48,8 @@ function party(self: string, lines: string, isOlder = false): Party {
   };
 }
 
-/** How the handshake ends for the dialler, and for the acceptor. */
-function meet(one: Party, two: Party): HandshakeEnd[] {
+/** How the handshake ends for the dialler, and for the acceptor. `wire` gets all messages. */
+function meet(one: Party, two: Party, wire: Uint8Array[] = []): HandshakeEnd[] {
   const dialler = new Handshake(one, two.self, random);
   const acceptor = new Handshake(two, undefined, random);
   const ends = new Map<Handshake, HandshakeEnd>();
@@ -50,6 +57,7 @@ function meet(one: Party, two: Party): HandshakeEnd[] {
   let hearer = acceptor;
   while (messages.length > 0) {
     const replies: Uint8Array[] = [];
+    wire.push(...messages);
     for (const message of messages) {
       if (ends.has(hearer)) continue;
       const { toSend, end } = hearer.onMessage(message);
@@ -117,6 +125,46 @@ describe("settings in a handshake", () => {
   });
 });
 
+describe("settings that are too long to go with the facts", () => {
+  const BYTES_MAX = 4096;
+  const names = Array.from({ length: 1000 }, () => `t${random.u32()}`);
+  const many = (more = "") => `buckets: { ${names.map((name) => `${name}: {}, `).join("")}${more} }\n`;
+  const measured = (self: string, lines: string): Party => {
+    const { facts, settings, ...others } = party(self, lines);
+    const hasLongSettings = areTooLong(abridged(facts), settings as SharedSettings, BYTES_MAX);
+    return { ...others, facts: abridged(facts), settings, hasLongSettings, secret: Buffer.from("secret") };
+  };
+  const long = measured("n1", many("carts: { type: siblings }"));
+  const told = (ends: HandshakeEnd[]) => ends.map((end) => end.kind === "accepted" && end.settings);
+
+  test("are told, and equal buckets stay off the wire", () => {
+    assert.ok(long.hasLongSettings);
+    const standing = { rack: "r", datacenter: "d", step: 0, bornStep: 0, isAsking: true };
+    const joining = { ...long, self: "n2", settings: { ...(long.settings as SharedSettings), standing } };
+    const wire: Uint8Array[] = [];
+    const [ofJoining] = told(meet(long, joining, wire)) as SharedSettings[];
+    assert.deepEqual([ofJoining?.standing, ofJoining?.buckets.size], [standing, 1001]);
+    assert.ok(Buffer.concat(wire).length < BYTES_MAX);
+  });
+
+  test("are compared bucket by bucket, also with short ones, whoever dials", () => {
+    for (const other of [measured("n2", many()), measured("n2", "")]) {
+      assert.deepEqual(told(meet(long, other)), [other.settings, long.settings]);
+      assert.deepEqual(told(meet(other, long)), [long.settings, other.settings]);
+    }
+    const wrong = measured("n2", "buckets: { carts: { type: set } }\n");
+    const both = ["buckets.carts.type: siblings, set", "buckets.carts.type: set, siblings"];
+    assert.deepEqual(refusals(meet(long, wrong)), both);
+    assert.deepEqual(refusals(meet(wrong, long)), both.toReversed());
+  });
+
+  test("are not sent to an earlier release, which compares all buckets as one", () => {
+    const older = { ...long, self: "n2", settings: undefined };
+    for (const ends of [meet(long, older), meet(older, long)]) assert.deepEqual(told(ends), [undefined, undefined]);
+    assert.match(refusals(meet(long, { ...measured("n2", many()), settings: undefined })).join(), /^buckets: /);
+  });
+});
+
 describe("differences between two nodes", () => {
   const told = (here: string, there: string) =>
     differencesOf(settingsIn(here), settingsIn(there)).map(({ field, ours, theirs }) => `${field}: ${ours}, ${theirs}`);
@@ -175,6 +223,30 @@ describe("what a node knows of its peers' settings", () => {
       known.learn("n2", undefined);
       assert.equal(known.unknownBucketRefusal("carts", everybody), undefined);
     }
+  });
+
+  test("the buckets that a connection and a report look at do not grow with the equal peers", () => {
+    const lookupsWith = (peers: number) => {
+      let lookups = 0;
+      class Counted<Key, Value> extends Map<Key, Value> {
+        override get(key: Key): Value | undefined {
+          lookups++;
+          return super.get(key);
+        }
+      }
+      const counted = (settings: SharedSettings) => ({ ...settings, buckets: new Counted(settings.buckets) });
+      const [own, older] = [settingsIn(CARTS), settingsIn("")];
+      const known = new PeerSettings("n0", counted(own), log, () => {});
+      known.learn("old", counted(older));
+      for (let peer = 1; peer <= peers; peer++) known.learn(`n${peer}`, counted(own));
+      lookups = 0;
+      known.learn("n1", counted(own));
+      assert.deepEqual(known.differences(), [
+        { node: "old", field: "buckets.carts", ours: "siblings", theirs: "unknown" },
+      ]);
+      return lookups;
+    };
+    assert.equal(lookupsWith(50), lookupsWith(2));
   });
 
   test("a difference is logged once, not with every connection", () => {
