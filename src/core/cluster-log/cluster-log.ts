@@ -109,6 +109,8 @@ export class ClusterLog {
   private nextPollMs = 0;
   private isPolling = false;
   private isFetching = false;
+  /** The latest step that a peer's frame has named, while this node waits for Raft to bring it. */
+  private awaited: { readonly from: NodeId; readonly step: number; readonly cancel: Cancel } | undefined;
   private cancelTick: Cancel | undefined;
 
   constructor(private readonly parts: ClusterLogParts) {
@@ -222,6 +224,7 @@ export class ClusterLog {
     const { self } = this.parts;
     const { raft, logId } = this.driver;
     this.cancelTick?.();
+    this.awaited?.cancel();
     this.driver.stop();
     const transferTarget = raft.role === "leader" ? this.transferTarget() : undefined;
     if (transferTarget !== undefined && transferTarget !== self) {
@@ -239,8 +242,26 @@ export class ClusterLog {
     this.driver.renew();
   }
 
+  /**
+   * A peer's frame has named a later step. Mostly that frame commits the change, or the one that does is on its way. So the
+   * state, which has all buckets, is fetched only if Raft has not brought the step by then.
+   */
+  onLaterStep(from: NodeId, step: number): void {
+    if (this.state === undefined) return this.fetch(from);
+    if (step <= (this.awaited?.step ?? 0)) return;
+    const { world, limits } = this.parts;
+    const { raft } = this.driver;
+    const waitMs = raft.lastIndex > raft.commitIndex ? limits.pingIntervalMs / TICKS_PER_HEARTBEAT : 0;
+    const fetchIfUnknown = () => {
+      const { awaited } = this;
+      this.awaited = undefined;
+      if (awaited !== undefined && awaited.step > this.driver.latestStep) this.fetch(awaited.from);
+    };
+    this.awaited = { from, step, cancel: this.awaited?.cancel ?? world.clock.after(waitMs, fetchIfUnknown) };
+  }
+
   /** Fetches the state of a peer that may have a later one. That needs no leader. */
-  fetch(from: NodeId): void {
+  private fetch(from: NodeId): void {
     if (this.isFetching || !this.runsClusterLog(from)) return;
     this.isFetching = true;
     this.askState(from, "state", () => {

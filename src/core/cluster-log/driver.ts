@@ -80,6 +80,11 @@ export class RaftDriver {
     return this.logId > positionOf(this.latest?.state).logId;
   }
 
+  /** The step of the newest state, which may still be on its way to the disk. */
+  get latestStep(): number {
+    return this.latest?.state.topology.step ?? 0;
+  }
+
   /** Whether this node leads, and its state has all of its entries, so that it can decide the next. */
   get isIdleLeader(): boolean {
     const { raft } = this;

@@ -4,9 +4,11 @@ import { test } from "node:test";
 import { ClusterLog } from "../../../src/core/cluster-log/cluster-log.js";
 import type { ProposalOutcome } from "../../../src/core/cluster-log/log-api.js";
 import type { ClusterState } from "../../../src/core/cluster-log/state.js";
+import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { StorageDamage } from "../../../src/core/ports.js";
 import { whyNoLeader } from "../../../src/sim/invariants.js";
 import { SimCluster } from "../../../src/sim/sim-cluster.js";
+import { utf8 } from "../../../src/util/bytes.js";
 import { putOf, readOf, write } from "../replica/tombstone-cluster.js";
 import {
   clusterLogOf,
@@ -19,6 +21,27 @@ import {
   stateOf,
   votersOf,
 } from "./logged-cluster.js";
+
+test("a new bucket does not send the others to any node, also while writes go on", () => {
+  const buckets = Object.fromEntries(Array.from({ length: 200 }, (_, number) => [`tenant${number}`, {}]));
+  const cluster = founded({ nodes: 7, buckets, commitMs: 3 });
+  let longest = 0;
+  const depart = cluster.network.depart.bind(cluster.network);
+  cluster.network.depart = (from, to, frames) => {
+    longest = Math.max(longest, ...frames.map(({ length }) => length));
+    depart(from, to, frames);
+  };
+  const command = { kind: "bucket", name: "newcomer", settings: cluster.config.defaults } as const;
+  clusterLogOf(cluster, "n2").propose(command, stateOf(cluster, "n2").revision, "ada", () => {});
+  for (let ms = 0; ms < 100; ms++) {
+    const request = { bucket: "tenant1", key: utf8(`k${ms}`), context: EMPTY_CONTEXT, deadlineMs: 2000 };
+    for (const id of cluster.ids)
+      cluster.member(id).write({ ...request, op: { kind: "delete" }, level: "ALL" }, () => {});
+    cluster.run(1);
+  }
+  for (const id of cluster.ids) assert.ok(stateOf(cluster, id).buckets.has("newcomer"));
+  assert.ok(longest < 2000, `a frame of ${longest} bytes`);
+});
 
 test("a cluster founds one log, and keeps it when all nodes lose their power", () => {
   const cluster = founded({ nodes: 4, durability: "os" });
