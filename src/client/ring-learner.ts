@@ -2,6 +2,7 @@
  * Asks a node for the cluster and its ring (`/v1/cluster` and `/v1/ring`), and checks the answers.
  */
 
+import { unchangedOf } from "../api/bucket-groups.js";
 import { asBuffer } from "../util/bytes.js";
 import { authority } from "../util/network.js";
 import { jitter } from "../util/seeded-random.js";
@@ -31,6 +32,8 @@ export class RingLearner {
   private known: string | undefined;
   /** The step of the cluster whose ring is in use. */
   private step = 0;
+  /** The cluster and the ring that are in use. They are asked for again only as far as they have changed. */
+  private facts: { readonly cluster: ClusterFacts; readonly ring: RingFacts } | undefined;
   /** The latest step that an answer has named, and that was not asked about yet. */
   private news: { readonly step: number; readonly from: Endpoint } | undefined;
 
@@ -84,7 +87,7 @@ export class RingLearner {
   /** Learns the cluster, and its ring if that has changed. `get` answers the JSON at a path. */
   async learn(get: (path: string) => Promise<unknown>): Promise<ClusterFacts> {
     const askedMs = this.world.nowMs();
-    const cluster = checkedCluster(await get("/v1/cluster"));
+    const cluster = await clusterAfter(this.facts?.cluster, get);
     // A node that refuses requests may do so because its clock is wrong.
     this.isTimed = !cluster.refusing && this.clock.onRead(cluster.clockMs, askedMs);
     const known = fingerprint(cluster);
@@ -92,7 +95,12 @@ export class RingLearner {
     // A node that has left, or has not joined yet, may know an old ring.
     const isOutside = cluster.self !== undefined && !cluster.nodes.some(({ node }) => node === cluster.self);
     if (isOutside && this.known !== undefined && step <= this.step) return cluster;
-    if (known !== this.known) this.knownNodes.learn(cluster, checkedRing(await get("/v1/ring")));
+    if (known !== this.known) {
+      const kept = this.facts?.ring;
+      const ring = kept?.layout.digest === cluster.layout.digest ? kept : checkedRing(await get("/v1/ring"));
+      this.knownNodes.learn(cluster, ring);
+      this.facts = { cluster, ring };
+    }
     this.known = known;
     this.step = step;
     return cluster;
@@ -116,6 +124,19 @@ export class RingLearner {
   }
 }
 
+/** Asks for the cluster, and completes the answer with those buckets of `before` that have not changed. */
+async function clusterAfter(
+  before: ClusterFacts | undefined,
+  get: (path: string) => Promise<unknown>,
+): Promise<ClusterFacts> {
+  if (before?.bucketsTag === undefined) return checkedCluster(await get("/v1/cluster"));
+  const cluster = checkedCluster(await get(`/v1/cluster?known=${encodeURIComponent(before.bucketsTag)}`));
+  // An earlier release ignores the parameter.
+  if (cluster.bucketsTag === undefined) return cluster;
+  const unchanged = unchangedOf(before.buckets, before.bucketsTag, cluster.bucketsTag);
+  return { ...cluster, buckets: unchanged.concat(cluster.buckets) };
+}
+
 function checkedCluster(found: unknown): ClusterFacts {
   const cluster = found as ClusterFacts;
   const isSound =
@@ -132,8 +153,9 @@ function checkedCluster(found: unknown): ClusterFacts {
 }
 
 /** A text that stays equal as long as nothing has changed that the client uses. */
-function fingerprint({ layout, nodes, buckets, defaults }: ClusterFacts): string {
-  return JSON.stringify([layout.digest, nodes.map(({ node, host, http }) => [node, host, http]), buckets, defaults]);
+function fingerprint({ layout, nodes, buckets, bucketsTag, defaults }: ClusterFacts): string {
+  const addresses = nodes.map(({ node, host, http }) => [node, host, http]);
+  return JSON.stringify([layout.digest, addresses, bucketsTag ?? buckets, defaults]);
 }
 
 function checkedRing(found: unknown): RingFacts {

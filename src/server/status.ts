@@ -2,6 +2,7 @@
  * The reports about a node: those of /v1/cluster, /v1/ring, the probes of health and similar routes.
  */
 
+import { BucketGroups } from "../api/bucket-groups.js";
 import type {
   ClusterStatus,
   ConflictsReport,
@@ -36,7 +37,7 @@ import type { NodeId } from "../core/ports.js";
 import { storedNameOf } from "../core/ring/generations.js";
 import type { Layout } from "../core/ring/layout.js";
 import { type MissingCopies, missingCopiesOf } from "../core/ring/missing-copies.js";
-import { PHASES } from "../core/ring/topology.js";
+import { PHASES, type Topology } from "../core/ring/topology.js";
 import { hasBit } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import { frozenBuckets } from "./cluster-file/file-settings.js";
@@ -68,10 +69,18 @@ export interface NodeReports extends ReportSource {
 export function reportsOf(localNode: Node, config: ClusterConfig, host: Host): NodeReports {
   const { self } = localNode;
   const startedMs = performance.now();
-  const missingCopies = watchCopies(localNode, host);
+  const missingCopies = keptWithTopology(localNode, watchCopies(localNode, host));
+  const buckets = keptWithTopology(localNode, () => new BucketGroups(bucketsStatus(localNode, config)));
+  const cluster = (known?: string): ClusterStatus => {
+    const { all, tag: bucketsTag } = buckets();
+    const status = clusterStatus(localNode, config, self, host, performance.now() - startedMs, missingCopies());
+    if (known !== undefined) return { ...status, buckets: buckets().changedSince(known), bucketsTag };
+    const storedBuckets = shortList(localNode.storedBuckets());
+    return { ...status, differences: differencesAt(localNode), buckets: all, bucketsTag, storedBuckets };
+  };
   return {
     storeFacts: () => JSON.stringify(storeFacts(localNode, host, missingCopies())),
-    cluster: () => clusterStatus(localNode, config, self, host, performance.now() - startedMs, missingCopies()),
+    cluster,
     settings: () => ({ node: self, file: host.fileSettings, frozen: frozenBuckets(config, host.file.buckets) }),
     clusterLog: () => localNode.clusterLog,
     ring: () => ringStatus(localNode),
@@ -89,6 +98,15 @@ export function reportsOf(localNode: Node, config: ClusterConfig, host: Host): N
     cutOff: () => cutOff(localNode, config),
     roomBytes: host.roomBytes,
     stopper: host.stopper,
+  };
+}
+
+/** Keeps what takes a pass over all buckets. A node has a new topology with each new state of the cluster log. */
+function keptWithTopology<Value>({ ring }: Node, compute: () => Value): () => Value {
+  let kept: { readonly topology: Topology; readonly value: Value } | undefined;
+  return () => {
+    if (kept?.topology !== ring.topology) kept = { topology: ring.topology, value: compute() };
+    return kept.value;
   };
 }
 
@@ -160,16 +178,13 @@ function clusterStatus(
   host: Host,
   uptimeMs: number,
   missingCopies: readonly MissingCopies[],
-): ClusterStatus {
+): Omit<ClusterStatus, "buckets"> {
   const { rows, incarnation, refusing, clockMs } = localNode.describe();
   const { version: layoutVersion, digest } = localNode.ring.layout;
   const { step, phase, leaving, old, new: coming } = localNode.ring.topology;
   const members = nodesOf(localNode.ring.topology);
   const waiting = config.nodes.map(({ id }) => id).filter((id) => !members.includes(id));
   const dataLoss = localNode.lostData();
-  const differences = localNode
-    .settingDifferences()
-    .map(({ node, field, ours, theirs }) => ({ node, field, here: ours, there: theirs }));
   return {
     cluster: config.cluster,
     self,
@@ -186,24 +201,24 @@ function clusterStatus(
     incarnation,
     refusing,
     deadRecordGrowth: localNode.deadRecordGrowth(),
-    differences: differences.length === 0 ? undefined : differences,
     dataLoss: dataLoss.partitions === 0 ? undefined : dataLoss,
     missingCopies: missingCopies.length === 0 ? undefined : missingCopies,
     nodes: placedMembers(localNode, config).map((node) => nodeStatus(localNode, node, config.security)),
     waiting: waiting.length === 0 ? undefined : waiting,
-    buckets: [...new Set([...config.buckets.keys(), ...localNode.features().keys()])].map((bucket) => ({
-      bucket,
-      ...bucketStatus(localNode, bucket, config.buckets.get(bucket) ?? config.defaults),
-    })),
     defaults: bucketStatus(localNode, "", config.defaults),
     process: host.describe(),
-    storedBuckets: shortList(localNode.storedBuckets()),
     clockSkewMsMax: config.limits.clockSkewMsMax,
     waitsFor: host.waitsFor(),
     disk: host.disk(),
     certificateEnds: host.certificateEnds(),
     hints: localNode.hints(),
   };
+}
+
+function differencesAt(localNode: Node): ClusterStatus["differences"] {
+  const differences = localNode.settingDifferences();
+  if (differences.length === 0) return undefined;
+  return differences.map(({ node, field, ours, theirs }) => ({ node, field, here: ours, there: theirs }));
 }
 
 /** The most buckets that a report lists. Clients choose the names of buckets, and the answer must stay small. */
@@ -219,6 +234,13 @@ function placedMembers({ ring }: Node, config: ClusterConfig): NodeConfig[] {
     const placed = ring.members.find(({ id }) => id === node.id);
     return placed === undefined ? [] : { ...node, rack: placed.rack, datacenter: placed.datacenter };
   });
+}
+
+function bucketsStatus(localNode: Node, config: ClusterConfig): ClusterStatus["buckets"] {
+  return [...new Set([...config.buckets.keys(), ...localNode.features().keys()])].map((bucket) => ({
+    bucket,
+    ...bucketStatus(localNode, bucket, config.buckets.get(bucket) ?? config.defaults),
+  }));
 }
 
 function bucketStatus({ ring, clusterLog }: Node, bucket: string, settings: BucketConfig): ClusterStatus["defaults"] {

@@ -164,6 +164,7 @@ export const CLUSTER = report("Cluster", {
   nodes: z.array(MEMBER),
   waiting: texts("Nodes that run, and wait to be added. Left out if there are none.").optional(),
   buckets: z.array(report("Bucket", { bucket: text("Its name."), ...BUCKET_FIELDS })),
+  bucketsTag: text("Stands for all buckets as they are now: see the parameter `known`.").optional(),
   defaults: report("Defaults", BUCKET_FIELDS),
   process: PROCESS.optional(),
   // Left out if there are more than 1,000.

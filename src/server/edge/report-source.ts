@@ -9,7 +9,8 @@ import type { ReadRequest } from "../../core/coordinator/coordinator.js";
 
 /** The reports about a node that take more than one of its parts, or its process: see server/status.ts. */
 export interface ReportSource {
-  cluster(): reports.ClusterStatus;
+  /** `known` is the `bucketsTag` of an earlier report, for a client that needs only what has changed since. */
+  cluster(known?: string): reports.ClusterStatus;
   settings(): SettingsReport;
   ring(): reports.RingStatus;
   /** The cluster log (Raft), or undefined if this node keeps none. */

@@ -63,8 +63,17 @@ export const ROUTES: readonly Route[] = [
     role: "token",
     name: "getCluster",
     summary: "All members as this node sees them.",
+    parameters: {
+      known: {
+        description:
+          "For clients: the `bucketsTag` of an earlier answer. Most buckets that have not changed since are left out, and so are `storedBuckets` and `differences`.",
+        schema: { type: "string" },
+        parse: ([tag]) => tag,
+      },
+    },
+    ignoresOtherParameters: true,
     answer: { schema: reports.CLUSTER },
-    handle: ({ edge }) => edge.reports.cluster(),
+    handle: ({ edge, query }) => edge.reports.cluster(query.known),
   }),
   route({
     method: "GET",

@@ -78,6 +78,8 @@ export interface Route<Query = unknown, Schema extends ZodType = ZodType> {
   readonly description?: string;
   /** The parameters of the query. Others are refused, but a route that has none and destroys nothing ignores the query. */
   readonly parameters?: { readonly [Name in keyof Query]: Parameter<Query[Name]> };
+  /** Set if the route was released without parameters, so that its callers may send any. */
+  readonly ignoresOtherParameters?: true;
   /**
    * Set if the route may delete data, replicas, tokens or a plan. It then refuses a body, and does nothing once its caller
    * may have given up. A parameter `deadline` says when that is.
@@ -135,7 +137,7 @@ export function queryOf(route: Route, target: string, limits: Limits): Record<st
   const names = parameters.map(([name]) => name);
   const given = new URLSearchParams(splitTarget(target).queryText);
   const unknown = [...given.keys()].find((name) => !names.includes(name));
-  if ((names.length > 0 || route.destroys) && unknown !== undefined) {
+  if ((names.length > 0 || route.destroys) && unknown !== undefined && !route.ignoresOtherParameters) {
     const known = names.join(", ").replace(/, (?=\w+$)/, " and ");
     return badRequest(`${subjectOf(route)} takes no parameter${known && ` but ${known}`}`).about({
       missing: "parameter",
