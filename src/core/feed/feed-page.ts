@@ -26,6 +26,7 @@ import type { JournalItem } from "../rpc/feed-messages.js";
 import type { RowAnswer } from "../rpc/messages.js";
 import type { ChangesRequest } from "./feed-api.js";
 import type { Round } from "./feed-cursor.js";
+import { cutOf } from "./feed-shares.js";
 
 /** A key, cell or cleared range for which there are entries. */
 export interface Changed {
@@ -139,8 +140,8 @@ function joinClears(row: Changed, clears: ClearItem[], byItem: Map<JournalItem, 
  * The first changes in the order of their positions. They end where the first of the pages ends that has more behind it,
  * so that the entries which one write has left in several journals mostly come in the same round.
  */
-function choose({ pages }: Round, byItem: Map<JournalItem, Changed>, countMax: number, bytesMax: number): Changed[] {
-  const cut = Math.min(...[...pages.values()].flatMap(({ reached, head }) => (reached < head ? reached : [])));
+function choose(round: Round, byItem: Map<JournalItem, Changed>, countMax: number, bytesMax: number): Changed[] {
+  const cut = cutOf(round);
   const items = [...byItem.keys()].filter(({ position }) => position <= cut).sort(byPosition);
   const chosen = new Set<Changed>();
   let bytes = 0;

@@ -36,6 +36,7 @@ import {
   textOfCursor,
 } from "./feed-cursor.js";
 import { type Delivery, deliver } from "./feed-page.js";
+import { busyNodesOf, shareOf } from "./feed-shares.js";
 import { type FillRequest, PageFiller, readSurvivors } from "./feed-survivors.js";
 
 interface FeedParts {
@@ -43,7 +44,7 @@ interface FeedParts {
   readonly many: CoordinatorParts;
   readonly lists: CoordinatorParts;
   readonly everyNode: AskAllParts;
-  readonly ring: Pick<Ring, "features">;
+  readonly ring: Pick<Ring, "features" | "members" | "placementOf" | "ownersOf">;
 }
 
 /** The share of the deadline for which a round waits for late nodes. The rest is for the reads. */
@@ -113,6 +114,8 @@ class Reader {
   private changes: readonly FeedChange[] = [];
   private cursor: Cursor | undefined;
   private limit: number;
+  /** The nodes that are asked for a whole page, and not for their share of it. */
+  private busyNodes: readonly NodeId[] = [];
   private hasMore = false;
   /** Whether the last round lacked a node that is not down. It may have acknowledged a write that no other node has. */
   private hasUnreadNode = false;
@@ -185,12 +188,13 @@ class Reader {
     if (cursor?.survivors !== undefined) return this.continueSurvivors(cursor, cursor.survivors);
     const begunUs = many.entryAges.nowUs();
     const markUs = cursor?.mark.timeUs ?? begunUs;
-    const itemsMax = cursor === undefined ? 0 : this.limit;
+    const share = cursor === undefined ? 0 : this.share;
     request.allowance?.drop();
     askAll<"journal-read">(
       everyNode,
       {
         requestFor: (node) => {
+          const itemsMax = this.busyNodes.includes(node) ? this.limit : share;
           return { kind: "journal-read", feed, place: cursor && placeOf(cursor, node), markUs, filter, itemsMax };
         },
         timeoutMs: deadlineMs,
@@ -229,6 +233,10 @@ class Reader {
       );
     }
     if (isForeign(cursor, round)) return this.refuseForeign(round, missing);
+    if (this.busyNodes.length === 0) {
+      this.busyNodes = busyNodesOf(round, this.limit, this.replicas, this.share);
+      if (this.busyNodes.length > 0) return this.ask();
+    }
     this.readKeys(cursor, round, isCutOff(round) ? cutOffFailure(round, missing) : undefined);
   }
 
@@ -309,6 +317,15 @@ class Reader {
         if (this.waiting === waiting && reply?.kind === "journal-wait-reply" && reply.hasEntries) this.beginRound();
       });
     }
+  }
+
+  private get replicas(): number {
+    const { ring } = this.parts;
+    return ring.ownersOf(ring.placementOf(this.request.bucket), 0).length;
+  }
+
+  private get share(): number {
+    return shareOf(this.limit, this.replicas, this.parts.ring.members.length);
   }
 
   private get readingMs(): number {

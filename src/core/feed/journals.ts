@@ -55,6 +55,7 @@ export const ROWS_BEFORE_FEED =
 
 export class Journals implements Deriver {
   private byBucket = new Map<string, Journal>();
+  private byNumber = new Map<number | undefined, Journal>();
   private readonly pending: PendingChange[] = [];
 
   constructor(private readonly parts: JournalsParts) {}
@@ -64,8 +65,7 @@ export class Journals implements Deriver {
   }
 
   numbered(feed: number | undefined): Journal | undefined {
-    for (const journal of this.byBucket.values()) if (journal.feed === feed) return journal;
-    return undefined;
+    return this.byNumber.get(feed);
   }
 
   /** Keeps a journal for each feed of the present topology from now on, and for no other. */
@@ -75,6 +75,7 @@ export class Journals implements Deriver {
       if (feed !== undefined) byBucket.set(bucket, this.numbered(feed.number) ?? this.open(feed.number, bucket));
     }
     this.byBucket = byBucket;
+    this.byNumber = new Map(this.all.map((journal) => [journal.feed, journal]));
   }
 
   concerns(bucket: string): boolean {
