@@ -10,6 +10,7 @@ import type { JobRun } from "../jobs/runner.js";
 import type { Read } from "../ports.js";
 import type { SyncParts } from "../repair/blocks.js";
 import { type Acceptor, ALL_AGREEMENTS } from "../replica/acceptor.js";
+import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { positionAfter } from "../replica/rows.js";
 import { shareOfWalk } from "../replica/slice.js";
@@ -48,6 +49,9 @@ export class AgreementUpkeep implements Job {
 
   /** Begins later: until this node has compared its clock with others, it may be wrong, and the floor never falls. */
   start(): void {
+    const { acceptor, storage } = this.parts;
+    const { from, to } = ALL_AGREEMENTS;
+    acceptor.directory.isComplete = unlessDamaged(() => storage.scan(from, to, 1).length === 0, false);
     this.job.start(this.about(INTERVAL_MS));
   }
 
@@ -77,6 +81,7 @@ export class AgreementUpkeep implements Job {
     if (isFirst && keys.length > 0) hybridClock.advance();
     for (const row of acceptor.prune(keys).slice(0, SETTLED_PER_SLICE)) settle(row);
     const last = keys.at(-1);
+    acceptor.directory.isComplete ||= last === undefined;
     if (last === undefined) return step.end(done(this.about(INTERVAL_MS)));
     this.position = positionAfter(last);
     step.end(busy(this.about(PAUSE_MS)));

@@ -2,7 +2,8 @@
  * One slice of the walk over an index (index-walk.ts): compares entries and rows, and returns the writes that mend them.
  *
  * The walk first reads the entries, to find those that no value has. Then it reads the rows, and before them the
- * acceptor's records if the bucket is agreed, to find the entries that are missing.
+ * acceptor's records if the bucket is agreed, to find the entries that are missing. The key directory leads it past the
+ * rows of other buckets.
  *
  * A scan returns durable records only, so each one is read again in the latest
  * view, which the writes will follow.
@@ -12,10 +13,10 @@ import { bytesToMapKey, compareBytes, equalBytes, wordAt } from "../../util/byte
 import { type Read, type Row, StorageDamage, type Write } from "../ports.js";
 import type { SyncParts } from "../repair/blocks.js";
 import { isPossibleRow } from "../repair/scrub.js";
-import { ALL_AGREEMENTS, rowOfAgreementKey } from "../replica/acceptor.js";
-import type { KeyDirectory } from "../replica/directory.js";
-import { bucketOfRow, positionAfter, rowBounds, SPACE, TOKEN_MAX, TOKEN_OFFSET } from "../replica/rows.js";
-import { readSlice } from "../replica/slice.js";
+import { ALL_AGREEMENTS, agreementKeyOf, rowOfAgreementKey } from "../replica/acceptor.js";
+import type { AgreementDirectory } from "../replica/agreement-directory.js";
+import { BucketWalk, type BucketWalkParts } from "../replica/bucket-walk.js";
+import { bucketOfRow, positionAfter, positionAt, rowBounds, SPACE, TOKEN_MAX, TOKEN_OFFSET } from "../replica/rows.js";
 import {
   entriesOf,
   type IndexEntries,
@@ -30,7 +31,8 @@ import type { ValueCounts } from "./value-counts.js";
 
 export interface SliceParts extends Pick<SyncParts, "storage" | "limits" | "ring" | "onDisorder"> {
   readonly indexEntries: Pick<IndexEntries, "all" | "isAgreed" | "valuesOf" | "pendingRows">;
-  readonly directory: Pick<KeyDirectory, "isEmpty">;
+  readonly directory: BucketWalkParts["directory"];
+  readonly agreementDirectory: Pick<AgreementDirectory, "rowsOf">;
   readonly onDamaged: (row: Uint8Array) => void;
 }
 
@@ -38,6 +40,8 @@ export interface SliceParts extends Pick<SyncParts, "storage" | "limits" | "ring
 const SLICE_ROWS_MAX = 256;
 /** A row with an array has many entries, so a slice also ends when it has worked out this number of them. */
 const SLICE_ENTRIES_MAX = 2048;
+/** The sizes of agreements that are read one by one are not known before, so a slice takes few of them. */
+const SLICE_AGREEMENTS_MAX = 8;
 
 /** Where the walk over an index begins. */
 export function startOf({ number }: KeptIndex): Uint8Array {
@@ -61,8 +65,11 @@ export class IndexSlice {
   /** How many records the slice has compared. */
   records = 0;
   private entries = 0;
-  /** The scan that the slice makes. */
-  readonly scan: Exclude<Read, Uint8Array>;
+  private readonly scan: Exclude<Read, Uint8Array>;
+  /** Only a slice of the rows has it. */
+  private readonly walk: BucketWalk | undefined;
+  /** The keys of the next agreements, if the slice needs no scan to find them. */
+  private readonly agreements: Uint8Array[] | undefined;
   /** Where the walk goes on if nothing is left in this space of the store. */
   private readonly nextSpace: Uint8Array | undefined;
 
@@ -74,25 +81,36 @@ export class IndexSlice {
     readonly counts: ValueCounts,
   ) {
     const { limits, ring, indexEntries } = parts;
-    const rows = rowBounds(ring.placementOf(index.bucket), 0n, TOKEN_MAX);
+    const placement = ring.placementOf(index.bucket);
+    const firstRow = positionAt(placement, 0n, index.bucket);
     const size = { rowsMax: Math.min(limits.scanRowsMax, SLICE_ROWS_MAX), bytesMax: limits.scrubBytesMax };
     if (from[0] === SPACE.indexes) {
       // Any key of the index is read, because a damaged one may lie behind all places.
       this.scan = { from, to: keyAt(index.number + 1), ...size };
-      this.nextSpace = indexEntries.isAgreed(index.bucket) ? ALL_AGREEMENTS.from : rows.from;
+      this.nextSpace = indexEntries.isAgreed(index.bucket) ? ALL_AGREEMENTS.from : firstRow;
     } else if (from[0] === SPACE.agreements) {
       this.scan = { from, to: ALL_AGREEMENTS.to, ...size };
-      this.nextSpace = rows.from;
-    } else this.scan = { from, to: rows.to, ...size };
+      this.nextSpace = firstRow;
+      const rows = parts.agreementDirectory.rowsOf(index.bucket, rowOfAgreementKey(from));
+      this.agreements = rows?.slice(0, SLICE_AGREEMENTS_MAX).map(agreementKeyOf);
+    } else {
+      this.scan = { from, to: rowBounds(placement, 0n, TOKEN_MAX).to, ...size };
+      this.walk = new BucketWalk(parts, index.bucket, placement, from, size);
+    }
+  }
+
+  /** The scans that the slice makes. */
+  reads(): Read[] {
+    return this.walk?.nextReads() ?? this.agreements ?? [this.scan];
   }
 
   /** Compares the slice. Returns where the next one begins, or undefined at the end of the walk. */
   compare(): Uint8Array | undefined {
     const { storage, onDisorder } = this.parts;
     const { from, to, rowsMax, bytesMax } = this.scan;
-    if (from[0] === SPACE.rows) {
+    if (this.walk !== undefined) {
       const unseen = new Map(this.parts.indexEntries.pendingRows(this.index).map((row) => [bytesToMapKey(row), row]));
-      const next = this.compareRows(unseen);
+      const next = this.compareRows(this.walk, unseen);
       // These rows have their entries, but their writes have left it to the walk to count them.
       for (const row of unseen.values()) {
         if (!isPassed(row, from) && (next === undefined || isPassed(row, next))) this.addMissing(row, true);
@@ -100,11 +118,11 @@ export class IndexSlice {
       return next;
     }
     try {
-      const records = storage.scan(from, to, rowsMax, bytesMax);
+      const records = this.agreements?.map((key) => ({ key })) ?? storage.scan(from, to, rowsMax, bytesMax);
       let bytes = 0;
       for (const record of records) {
         this.records++;
-        if (from[0] === SPACE.indexes) bytes += this.dropIfSurplus(record);
+        if (from[0] === SPACE.indexes) bytes += this.dropIfSurplus(record.key);
         else this.addMissing(rowOfAgreementKey(record.key), false);
         if (bytes >= bytesMax || this.isFull || record === records.at(-1)) return positionAfter(record.key);
       }
@@ -118,18 +136,16 @@ export class IndexSlice {
   }
 
   /** Takes the rows that it meets out of `unseen`. */
-  private compareRows(unseen: Map<string, Uint8Array>): Uint8Array | undefined {
-    // The index of a new bucket need not wait for a walk over the rows of all others.
-    if (this.parts.directory.isEmpty(this.index.bucket)) return undefined;
-    const { rows, next, gapFrom } = readSlice(this.parts.storage, this.scan.from, this.scan.to, this.scan);
-    this.hasDamage = gapFrom !== undefined;
+  private compareRows(walk: BucketWalk, unseen: Map<string, Uint8Array>): Uint8Array | undefined {
+    const rows = walk.nextRows();
+    this.hasDamage = walk.hasGaps;
     for (const { key } of rows) {
       this.records++;
       if (unseen.size > 0) unseen.delete(bytesToMapKey(key));
       this.addMissing(key, true);
       if (this.isFull) return positionAfter(key);
     }
-    return next;
+    return walk.position;
   }
 
   private get isFull(): boolean {
@@ -143,7 +159,7 @@ export class IndexSlice {
   }
 
   /** Returns the bytes of the values that it has read. */
-  private dropIfSurplus({ key }: Row): number {
+  private dropIfSurplus(key: Uint8Array): number {
     const { indexEntries, storage } = this.parts;
     const row = rowOfPlace(this.index, key.subarray(PLACE_OFFSET));
     try {

@@ -84,8 +84,11 @@ export class IndexUpkeep implements Job {
     for (const walk of this.walks.values()) walk.reset();
   }
 
-  /** A new incarnation has begun, perhaps because rows were lost. The progress must name it, and entries may be left over. */
-  onRenewed(): void {
+  /**
+   * Asks for a walk over every index. After a new incarnation the progress must name it, and entries may be left over. After
+   * damage to the key directory, entries may be missing.
+   */
+  doubtAll(): void {
     const records = [...this.walks.values()].map((walk) => walk.doubt());
     if (records.length > 0 && this.isRunning) this.parts.storage.commit(records, () => {});
   }

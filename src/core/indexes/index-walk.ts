@@ -208,8 +208,7 @@ export class IndexWalk implements Job {
   }
 
   nextReads(): Read[] {
-    const slice = this.nextSlice();
-    return slice === undefined ? [] : [slice.scan];
+    return this.nextSlice()?.reads() ?? [];
   }
 
   step(step: JobStep): void {

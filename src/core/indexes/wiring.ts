@@ -34,6 +34,7 @@ export function openIndexes(core: DynamoCore): IndexParts {
     hybridClock,
     indexEntries,
     directory: local.directory,
+    agreementDirectory: local.acceptor.directory,
     jobs: core.jobs,
     onDamaged: (row) => replica.onDamaged(row),
     onDisorder: () => background.storeRebuild.begin(),

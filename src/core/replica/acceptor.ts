@@ -35,6 +35,7 @@ import type {
   PreparedRow,
   Proposal,
 } from "../rpc/agreement-messages.js";
+import { AgreementDirectory } from "./agreement-directory.js";
 import { Floor } from "./agreement-floor.js";
 import { isUnusable, unlessDamaged } from "./damage.js";
 import type { EntryAges } from "./entry-age.js";
@@ -92,6 +93,7 @@ type Role = "isOwnAndReady" | "countsForWrites";
 type OnAnswer = (answer: AgreementAnswer) => void;
 
 export class Acceptor {
+  readonly directory: AgreementDirectory = new AgreementDirectory();
   private readonly floor: Floor;
   /** The highest ballot or version that this process has taken, or has scanned in a record. */
   private promisedUs = 0;
@@ -190,8 +192,11 @@ export class Acceptor {
     for (const key of keys) {
       const row = rowOfAgreementKey(key);
       const fate = this.fateOf(row);
-      if (fate === "delete") deleted.push({ key, value: undefined });
-      else if (fate === "settle") undecided.push(row);
+      if (fate === "delete") {
+        deleted.push({ key, value: undefined });
+        this.directory.delete(row);
+      } else this.directory.add(row);
+      if (fate === "settle") undecided.push(row);
     }
     // The floor is written first: without it, these would be forgotten promises.
     if (deleted.length > 0) this.parts.world.storage.commit([...this.floor.record(), ...deleted], () => {});
@@ -346,6 +351,7 @@ export class Acceptor {
 
   private write(row: Uint8Array, agreement: Agreement): Write {
     this.noteRecord(agreement);
+    this.directory.add(row);
     // Another owner may hand over a record that it has not purged yet.
     return this.parts.replica.isForgotten(row)
       ? { key: agreementKeyOf(row), value: undefined }

@@ -10,7 +10,7 @@ import { agreementKeyOf } from "./acceptor.js";
 import { unlessDamaged } from "./damage.js";
 import type { KeyDirectory } from "./directory.js";
 import { bucketOfRow, positionAfter, positionAt, rowBounds, SPACE, TOKEN_MAX } from "./rows.js";
-import { readSlice, shareOfWalk } from "./slice.js";
+import { readSlice, type SliceSize, shareOfWalk } from "./slice.js";
 
 export interface BucketWalkParts {
   readonly storage: Pick<Storage, "scan">;
@@ -21,19 +21,26 @@ export interface BucketWalkParts {
 /** A record costs its reader more than a scan does, so a slice has this share of a scan's rows. */
 const SHARE_OF_SCAN = 1 / 4;
 
+function usualSize({ scanRowsMax, scanBytesMax }: Limits): SliceSize {
+  return { rowsMax: Math.ceil(scanRowsMax * SHARE_OF_SCAN), bytesMax: scanBytesMax };
+}
+
 export class BucketWalk {
   /** Whether the walk has passed records that the disk cannot read. */
   hasGaps = false;
-  private position: Uint8Array | undefined;
+  /** Where the walk goes on, or undefined at its end. */
+  position: Uint8Array | undefined;
   private readonly end: Uint8Array;
 
   constructor(
     private readonly parts: BucketWalkParts,
     readonly bucket: string,
     private readonly placement: number,
+    position?: Uint8Array,
+    private readonly size: SliceSize = usualSize(parts.limits),
   ) {
     const { from, to } = rowBounds(placement, 0n, TOKEN_MAX);
-    this.position = agreementKeyOf(from);
+    this.position = position ?? agreementKeyOf(from);
     this.end = to;
   }
 
@@ -54,11 +61,6 @@ export class BucketWalk {
   next(): Row[] {
     const read = this.position?.[0] === SPACE.agreements ? this.nextAgreements() : this.nextRows();
     return read.filter(({ key }) => bucketOfRow(key) === this.bucket);
-  }
-
-  private get size(): { rowsMax: number; bytesMax: number } {
-    const { scanRowsMax, scanBytesMax } = this.parts.limits;
-    return { rowsMax: Math.ceil(scanRowsMax * SHARE_OF_SCAN), bytesMax: scanBytesMax };
   }
 
   private nextSpans(): Span[] {
@@ -84,9 +86,10 @@ export class BucketWalk {
     return records ?? [];
   }
 
-  private nextRows(): Row[] {
+  /** The next rows that the walk reads, once it is past the agreements. Some may be of other buckets. */
+  nextRows(): Row[] {
     const spans = this.nextSpans();
-    const left = this.size;
+    const left = { ...this.size };
     const isLast = spans.length <= left.rowsMax;
     const read: Row[] = [];
     for (const { from, to } of spans) {

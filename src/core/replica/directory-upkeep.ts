@@ -50,6 +50,8 @@ export interface DirectoryParts {
   readonly jobs: JobRunner;
   /** Called when the disk returns entries out of order. */
   readonly onDisorder: () => void;
+  /** Called when an entry is damaged or missing, so that earlier walks may have passed over its rows. */
+  readonly onIncomplete: () => void;
 }
 
 /** A large bucket has the keys of so many scans, and a key for every `LARGE_RATIO` rows of its placement. */
@@ -133,6 +135,7 @@ export class DirectoryUpkeep implements Job {
   onDamaged(): void {
     this.parts.world.log.warn("the key directory is damaged: listings read all records until it is built again");
     this.isDamaged = true;
+    this.parts.onIncomplete();
     this.job.wake();
   }
 

@@ -53,6 +53,46 @@ test("the index of an empty bucket is built without a walk over the rows of othe
   assert.ok(cluster.isBuiltAt("n1"));
 });
 
+/** The records that a node's walks have read. */
+const walkedAt = (cluster: IndexedCluster) =>
+  cluster.meter("n1").value("murmur_job_records_total", { name: "index-walk" });
+
+for (const isAgreed of [false, true]) {
+  test(`an index reads no records of other buckets, if they are ${isAgreed ? "agreed" : "ordinary"}`, () => {
+    const buckets = { [BUCKET]: { isAgreed }, others: { isAgreed } };
+    const cluster = new IndexedCluster({ nodes: 1, newCluster: true, buckets }).fill(10);
+    for (let n = 0; n < 300; n++) cluster.put(`other${n}`, { n }, { bucket: "others" });
+    assert.equal(cluster.build().entriesAt("n1").length, 10);
+    assert.equal(walkedAt(cluster), isAgreed ? 20 : 10);
+  });
+}
+
+test("a value that is only accepted gets its entry, also if an earlier process has stored it", () => {
+  for (const upMs of [undefined, 0, 15_000]) {
+    const cluster = new IndexedCluster({ nodes: 1, newCluster: true }, { isAgreed: true }).fill(20);
+    cluster.run(1000);
+    for (const key of cluster.disk("n1").keys(ALL_ROWS.from, ALL_ROWS.to, 20))
+      writeBehindNode(cluster, { key, value: undefined });
+    if (upMs !== undefined) {
+      cluster.crash("n1");
+      cluster.start("n1");
+      cluster.run(upMs);
+    }
+    assert.equal(cluster.build().entriesAt("n1").length, 20);
+  }
+});
+
+test("an index that was built from a damaged key directory is mended when the damage is found", () => {
+  const cluster = new IndexedCluster({ nodes: 1, limits: { scrubIntervalMs: 60_000 } }).fill(20);
+  cluster.run(30_000);
+  const { from, to } = entriesOfBucket(BUCKET);
+  const entries = () => cluster.disk("n1").keys(from, to, 20);
+  writeBehindNode(cluster, { key: entries()[0] as Uint8Array, value: undefined });
+  assert.equal(cluster.build().entriesAt("n1").length, 19);
+  cluster.runUntil(() => entries().length === 20, 120_000);
+  cluster.awaitRightEntries(3000);
+});
+
 test("a bucket without entries in the key directory does not pass for empty", () => {
   const cluster = new IndexedCluster({ nodes: 1, ...SMALL_SLICES }).fill(300).fill(400);
   const { from, to } = entriesOfBucket(BUCKET);
@@ -126,9 +166,9 @@ test("a check does not postpone the scrub that mends what it has found", () => {
   cluster.awaitRightEntries(5000);
 });
 
-test("the building reads the acceptor's records only for an agreed bucket", (t) => {
+test("the building reads the acceptor's records only for an agreed bucket that is busy", (t) => {
   for (const isAgreed of [false, true]) {
-    const cluster = new IndexedCluster({}, { isAgreed });
+    const cluster = new IndexedCluster({}, { isAgreed }).fill(260);
     const scan = t.mock.method(cluster.storage("n1"), "scan");
     cluster.build();
     const scans = scan.mock.calls.map(({ arguments: [from, , rowsMax] }) => ({ space: from[0], rowsMax }));
