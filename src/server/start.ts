@@ -48,7 +48,7 @@ import { RealClock } from "./system/clock.js";
 import { PromMeter } from "./system/meter.js";
 import { RealRandom } from "./system/random.js";
 import { type OpenAccess, openAccess, readTokens } from "./tokens-file.js";
-import type { Facts } from "./transport/handshake.js";
+import type { Facts } from "./transport/facts.js";
 import { PeerSecurity } from "./transport/peer-security.js";
 import { isAboutRemoval, type Refusal, remedyOf } from "./transport/refusals.js";
 import { TcpTransport } from "./transport/transport.js";

@@ -19,6 +19,7 @@ import { hasUnfenced } from "./drop.js";
 import { decode } from "./encoding.js";
 import { firstState, recoveredState } from "./founding.js";
 import { BEING_FOUNDED, type ProposalOutcome } from "./log-api.js";
+import { hasJoinedLostLog, hasMajority, joinedLogIds, newestOf } from "./lost-log.js";
 import {
   declaredCommand,
   highestOldBallotUs,
@@ -41,7 +42,7 @@ import { nodeOfVoter, type VoterChange, type VoterId } from "./raft-types.js";
 import type { StateRecord } from "./records.js";
 import { releaseRefusal } from "./release-refusal.js";
 import { type ClusterState, type Command, commandRefusal, type Decision, isLater, positionOf } from "./state.js";
-import { foundersOf, isMajority, nextVoterChange } from "./voters.js";
+import { foundersOf, nextVoterChange } from "./voters.js";
 
 export interface ClusterLogParts {
   readonly world: World;
@@ -576,30 +577,4 @@ export class ClusterLog {
   private attribution(by = this.parts.self): { by: string; atMs: number } {
     return { by, atMs: Math.floor(this.parts.world.clock.wallMs()) };
   }
-}
-
-/** The node with the latest state. A node always has its own report. */
-function newestOf(reports: ProgressReports): [NodeId, ProgressReport] {
-  return [...reports].reduce((best, each) => (isLater(each[1].position, best[1].position) ? each : best));
-}
-
-function joinedLogIds(reports: ProgressReports): string[] {
-  return [...reports.values()].flatMap(({ joinedLogId }) => joinedLogId ?? []);
-}
-
-/** Whether a node has joined a log of which no node has a state: its founder has lost its disk before it sent one. */
-function hasJoinedLostLog(reports: ProgressReports): boolean {
-  const { logId } = newestOf(reports)[1].position;
-  return joinedLogIds(reports).some((joined) => joined > logId);
-}
-
-/** Whether the newest log can elect a leader. The node with most of it decides: it refuses its vote to all others. */
-function hasMajority(reports: ProgressReports): boolean {
-  const { logId } = newestOf(reports)[1].position;
-  const logs = [...reports.values()].flatMap(({ position, last, voters }) =>
-    position.logId === logId && last !== undefined ? { ...last, voters } : [],
-  );
-  const [longest] = logs.sort((a, b) => b.term - a.term || b.index - a.index);
-  const following = new Map([...reports].filter(([, { joinedLogId }]) => (joinedLogId ?? "") <= logId));
-  return longest !== undefined && isMajority(longest.voters, following);
 }

@@ -5,16 +5,18 @@ import { ABILITIES } from "../../../src/core/ports.js";
 import {
   abridged,
   firstDifference,
+  printable,
+  writeAbilities,
+  writeFacts,
+} from "../../../src/server/transport/facts.js";
+import {
   Handshake,
   type HandshakeEnd,
   type MacContext,
   messageWithMac,
   newInstance,
   type Party,
-  printable,
   verifiedBody,
-  writeAbilities,
-  writeFacts,
 } from "../../../src/server/transport/handshake.js";
 import { refusalSentence } from "../../../src/server/transport/refusals.js";
 import { SimRandom } from "../../../src/sim/random.js";

@@ -14,14 +14,8 @@ import { computeLayout, type Layout } from "../../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../../src/core/ring/ring.js";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
 import { factsOf } from "../../../src/server/start.js";
-import {
-  abridged,
-  areTooLong,
-  Handshake,
-  type HandshakeEnd,
-  newInstance,
-  type Party,
-} from "../../../src/server/transport/handshake.js";
+import { abridged, areTooLong } from "../../../src/server/transport/facts.js";
+import { Handshake, type HandshakeEnd, newInstance, type Party } from "../../../src/server/transport/handshake.js";
 import { SimRandom } from "../../../src/sim/random.js";
 
 const random = new SimRandom("settings");
