@@ -2,7 +2,7 @@
  * Asks a node for the cluster and its ring (`/v1/cluster` and `/v1/ring`), and checks the answers.
  */
 
-import { unchangedOf } from "../api/bucket-groups.js";
+import { unchangedOf } from "../util/bucket-groups.js";
 import { asBuffer } from "../util/bytes.js";
 import { authority } from "../util/network.js";
 import { jitter } from "../util/seeded-random.js";

@@ -2,7 +2,6 @@
  * The reports about a node: those of /v1/cluster, /v1/ring, the probes of health and similar routes.
  */
 
-import { BucketGroups } from "../api/bucket-groups.js";
 import type {
   ClusterStatus,
   ConflictsReport,
@@ -38,6 +37,7 @@ import { storedNameOf } from "../core/ring/generations.js";
 import type { Layout } from "../core/ring/layout.js";
 import { type MissingCopies, missingCopiesOf } from "../core/ring/missing-copies.js";
 import { PHASES, type Topology } from "../core/ring/topology.js";
+import { BucketGroups } from "../util/bucket-groups.js";
 import { hasBit } from "../util/bytes.js";
 import { tokenOf } from "../util/hash.js";
 import { frozenBuckets } from "./cluster-file/file-settings.js";

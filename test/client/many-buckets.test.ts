@@ -1,8 +1,8 @@
 /** How a client keeps up with a cluster that has many buckets. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { BucketGroups, unchangedOf } from "../../src/api/bucket-groups.js";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
+import { BucketGroups, unchangedOf } from "../../src/util/bucket-groups.js";
 import { startOneNode } from "../one-node.js";
 
 const named = (count: number) => Array.from({ length: count }, (_, number) => ({ bucket: `tenant${number}` }));

@@ -31,7 +31,7 @@ test("both releases serve and learn many buckets, and a node joins after the upg
     await creator.createBucket(`made${number}`, { type: "set" });
     for (const db of [...clients, ...clients]) {
       assert.equal((await db.describeBucket(nameOf(7))).type, "counter");
-      await db.bucket(nameOf(7)).increment("k", 1, { consistency: "ALL" });
+      await db.bucket(nameOf(7)).add("k", 1, { consistency: "ALL" });
     }
     for (const db of clients) assert.equal((await db.describeBucket(`made${number}`)).type, "set");
   }

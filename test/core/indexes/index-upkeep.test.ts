@@ -166,9 +166,10 @@ test("a check does not postpone the scrub that mends what it has found", () => {
   cluster.awaitRightEntries(5000);
 });
 
-test("the building reads the acceptor's records only for an agreed bucket that is busy", (t) => {
+test("the building reads the acceptor's records only for an agreed bucket", (t) => {
   for (const isAgreed of [false, true]) {
-    const cluster = new IndexedCluster({}, { isAgreed }).fill(260);
+    const cluster = new IndexedCluster({ nodes: 1, newCluster: true }, { isAgreed });
+    for (let n = 0; n < 260; n++) cluster.put(`k${n}`, { n });
     const scan = t.mock.method(cluster.storage("n1"), "scan");
     cluster.build();
     const scans = scan.mock.calls.map(({ arguments: [from, , rowsMax] }) => ({ space: from[0], rowsMax }));

@@ -5,8 +5,8 @@
  * client passes on the tag that it knows, and gets only the buckets of the groups whose digests differ.
  */
 
-import { asBuffer, utf8, wordAt } from "../util/bytes.js";
-import { hash128 } from "../util/hash.js";
+import { asBuffer, utf8, wordAt } from "./bytes.js";
+import { hash128 } from "./hash.js";
 
 const SEED = 0x62756b74;
 const DIGEST_CHARACTERS = 8;
