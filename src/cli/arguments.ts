@@ -4,7 +4,7 @@
  */
 import { checkBucket as checkBucketName, checkKey as checkKeyName } from "../client/arguments.js";
 import { BadRequestError } from "../client/errors.js";
-import { nearestName } from "../util/text.js";
+import { nearestName, parseDurationMs } from "../util/text.js";
 import { usage } from "./exit.js";
 
 export function checkBucket(bucket: string): void {
@@ -40,6 +40,13 @@ export function countOf(option: string, value: string, most: number = Number.MAX
   if (count >= 1 && count <= most) return count;
   const range = most === Number.MAX_SAFE_INTEGER ? "of at least 1" : `from 1 to ${most}`;
   throw usage(`${option}: expected a number ${range}, found ${JSON.stringify(value)}`);
+}
+
+/** The value of `--timeout` in milliseconds. `examples` are durations that suit the command. */
+export function timeoutMsIn(value: string, examples: string, leastMs = 0): number {
+  const timeoutMs = parseDurationMs(value);
+  if (timeoutMs !== undefined && timeoutMs >= leastMs) return timeoutMs;
+  throw usage(`--timeout: expected a duration such as ${examples}, found ${JSON.stringify(value)}`);
 }
 
 /** Refuses the id of a node that is not among `known`. `source` says whose nodes those are, such as a cluster file. */

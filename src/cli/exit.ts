@@ -41,6 +41,11 @@ export function usage(sentence: string): CommandFailure {
   return new CommandFailure(EXIT.usage, sentence);
 }
 
+/** Catches the failure of a request that a command can do without. A bug is thrown on. */
+export function ignoreFailure(error: unknown): undefined {
+  if (!(error instanceof CommandFailure)) throw error;
+}
+
 /**
  * A terminal sends the signal to every process in the foreground, and npm passes it on
  * once more. So a second signal within this time is the same keystroke.
@@ -52,7 +57,11 @@ const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
  * Calls `onFirst` at the first Ctrl-C, to stop the command, and `onSecond` at the second, to end it at once. Returns a
  * function that removes the handlers.
  */
-export function onStopSignals(onFirst: () => void, onSecond: () => void, ignored?: NodeJS.Signals): () => void {
+export function onStopSignals(
+  onFirst: () => void,
+  onSecond = (): void => process.exit(EXIT.failure),
+  ignored?: NodeJS.Signals,
+): () => void {
   let firstMs: number | undefined;
   let isSecondDone = false;
   const onSignal = (signal: NodeJS.Signals) => {

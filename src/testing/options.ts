@@ -18,6 +18,7 @@ import type {
 import { type ClusterConfig, type Durability, REDIS_BUCKET, type Replication } from "../core/config/cluster.js";
 import type { Limits } from "../core/config/limits.js";
 import { loadClusterFile } from "../server/cluster-file/cluster-file.js";
+import { isObject } from "../util/json-value.js";
 import { nearestName, TIMER_MS_MAX } from "../util/text.js";
 import type { TokenRoles } from "./tokens.js";
 
@@ -125,10 +126,6 @@ function found(value: unknown): string {
 
 function isNumber(value: unknown, least: number, most: number): boolean {
   return typeof value === "number" && value >= least && value <= most;
-}
-
-function isObject(value: unknown): boolean {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /** One node of a cluster with several racks or datacenters. */

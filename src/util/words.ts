@@ -71,3 +71,11 @@ function escaped(character: string): string {
   if (VISIBLE.test(character) && character !== "'" && character !== "!") return character;
   return Array.from(new TextEncoder().encode(character), (byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("");
 }
+
+/** A replication setting for people, such as `3` or `dc1: 3, dc2: 2`. */
+export function replicaCountsText(replication: unknown): string {
+  if (typeof replication !== "object" || replication === null) return String(replication);
+  return Object.entries(replication)
+    .map(([datacenter, count]) => `${datacenter}: ${count}`)
+    .join(", ");
+}

@@ -33,10 +33,7 @@ export async function bench(options: BenchOptions, given: WordedOptions): Promis
 
 async function measureWithProgress(settings: Settings, options: BenchOptions): Promise<Measurement> {
   const stopping = new AbortController();
-  const offSignals = onStopSignals(
-    () => stopping.abort(),
-    () => process.exit(EXIT.failure),
-  );
+  const offSignals = onStopSignals(() => stopping.abort());
   let current: { share: number | undefined; text: string } = { share: undefined, text: "starting" };
   const line = new ProgressLine(() => current);
   try {

@@ -15,7 +15,7 @@ import { partitionPath } from "../../util/network.js";
 import { positionIn } from "../../util/page-token.js";
 import { checkBucket } from "../arguments.js";
 import { bucketSettingsIn, sayIfUnknown } from "../connection/bucket-names.js";
-import { askJson, type ClusterOptions, failureOf, openCluster } from "../connection/cluster.js";
+import { askJson, type ClusterOptions, failureOf, openCluster, repeatablePost } from "../connection/cluster.js";
 import { atLeastQuorum } from "../connection/default-level.js";
 import { pagesFrom } from "../connection/paging.js";
 import { backOff, PatientRequests } from "../connection/patient-requests.js";
@@ -100,10 +100,9 @@ export async function confirm(question: string): Promise<void> {
 function hasMajorityWrites({ writes, consistency, replication }: ClusterStatus["defaults"]): boolean {
   const level = consistency?.write ?? "QUORUM";
   if (writes === "agreed" || level === "QUORUM" || level === "EACH_QUORUM" || level === "ALL") return true;
-  const counts = typeof replication === "number" ? [replication] : Object.values(replication as Record<string, number>);
-  if (level === "LOCAL_QUORUM") return counts.length === 1 && typeof replication !== "number";
-  const acknowledged = fixedCountOf(level) ?? 0;
-  return 2 * acknowledged >= counts.reduce((sum, count) => sum + count, 0);
+  if (level === "LOCAL_QUORUM")
+    return typeof replication !== "number" && Object.keys(replication as object).length === 1;
+  return 2 * (fixedCountOf(level) ?? 0) >= totalOf(replication as Replication);
 }
 
 function isBelowQuorum(typed: string, { replication }: ClusterStatus["defaults"]): boolean {
@@ -191,9 +190,7 @@ class Clearing {
       const request = (items: number) => {
         const some = keys.slice(first, first + Math.min(items, this.batchDeletes));
         const writes = some.map((key) => ({ bucket, ...key, delete: true }));
-        const body = Buffer.from(JSON.stringify({ writes, w: level, return: "minimal" }));
-        const headers = { "Content-Type": "application/json" };
-        return { method: "POST", path: "/v1/batch", isRepeatable: true, headers, body } as const;
+        return repeatablePost("/v1/batch", { writes, w: level, return: "minimal" });
       };
       const { results } = await this.requests.ask<BatchAnswer>(request, "batchItemsMax");
       const unserved = results.find(({ status }) => status >= 500);

@@ -37,10 +37,7 @@ export async function printChanges(name: string, options: ChangesOptions): Promi
   const { cursorFile, follow } = options;
   let after = (cursorFile === undefined ? undefined : savedCursor(cursorFile)) ?? options.after ?? "start";
   const reader = new PageReader(await openCluster(options, ANSWER_TIMEOUT_MS), bucket, options);
-  const offSignals = onStopSignals(
-    () => reader.stop(),
-    () => process.exit(EXIT.failure),
-  );
+  const offSignals = onStopSignals(() => reader.stop());
   try {
     for (let page = await reader.read(after); page !== undefined; page = await reader.read(after)) {
       await write(page.changes.map((change) => `${lineOf(change)}\n`).join(""));

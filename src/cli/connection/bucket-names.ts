@@ -6,7 +6,7 @@
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { nearestName } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
-import { CommandFailure } from "../exit.js";
+import { ignoreFailure } from "../exit.js";
 import { say } from "../output/terminal.js";
 import { ANSWER_TIMEOUT_MS, askJson, Cluster, type ClusterOptions, openCluster, urlOf } from "./cluster.js";
 
@@ -25,9 +25,7 @@ export async function fetchBucketSettings(cluster: Cluster, bucket: string): Pro
  */
 export async function bucketNamed(name: string, options: ClusterOptions): Promise<string> {
   if (!/^[\w.-]{3,255}$/.test(name)) checkBucket(name);
-  const status = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster").catch((error: unknown) => {
-    if (!(error instanceof CommandFailure)) throw error;
-  });
+  const status = await askJson<ClusterStatus>(await openCluster(options), "/v1/cluster").catch(ignoreFailure);
   const ofTable = status?.buckets.find(({ table }) => table === name)?.bucket;
   if (ofTable !== undefined) {
     const isKnownHere = status?.buckets.some(({ bucket }) => bucket === name) || status?.storedBuckets?.includes(name);
@@ -64,7 +62,6 @@ async function knownBuckets(options: ClusterOptions): Promise<ReadonlySet<string
     }
     return known;
   } catch (error) {
-    if (!(error instanceof CommandFailure)) throw error;
-    return undefined;
+    return ignoreFailure(error);
   }
 }

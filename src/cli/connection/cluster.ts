@@ -277,10 +277,19 @@ export function jsonOf(answer: ClusterResponse): unknown {
 }
 
 /** The JSON of an answer with status 200. Any other status ends the command with the node's reason. */
-export async function askJson<Status>(cluster: Cluster, request: string | ClusterRequest): Promise<Status> {
-  const answer = await cluster.ask(typeof request === "string" ? { method: "GET", path: request } : request);
+export function successOf<Body>(answer: ClusterResponse): Body {
   if (answer.status !== 200) throw problemFailure(answer);
-  return jsonOf(answer) as Status;
+  return jsonOf(answer) as Body;
+}
+
+export async function askJson<Status>(cluster: Cluster, request: string | ClusterRequest): Promise<Status> {
+  return successOf(await cluster.ask(typeof request === "string" ? { method: "GET", path: request } : request));
+}
+
+/** A POST of JSON that does no harm if it is sent twice. */
+export function repeatablePost(path: string, json: object): ClusterRequest {
+  const headers = { "Content-Type": "application/json" };
+  return { method: "POST", path, isRepeatable: true, headers, body: Buffer.from(JSON.stringify(json)) };
 }
 
 /** None of the nodes that were tried has answered, and nothing was changed. */

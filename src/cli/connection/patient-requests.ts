@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { KeyPageAnswer } from "../../api/answers.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { CommandFailure, EXIT } from "../exit.js";
-import { type Cluster, type ClusterRequest, jsonOf, problemFailure } from "./cluster.js";
+import { type Cluster, type ClusterRequest, successOf } from "./cluster.js";
 import { SizedRequests } from "./paging.js";
 
 const ATTEMPTS_MAX = 8;
@@ -25,8 +25,7 @@ export class PatientRequests {
     for (let attempt = 1; ; attempt++) {
       try {
         const answer = await this.sized.ask(request, limitName);
-        if (answer.status !== 200) throw problemFailure(answer);
-        return jsonOf(answer) as Body;
+        return successOf<Body>(answer);
       } catch (error) {
         const isTransient =
           error instanceof CommandFailure &&

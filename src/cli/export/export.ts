@@ -57,10 +57,7 @@ async function exportFrom(source: ExportSource, bucket: string, options: ExportO
       : new OutputFile(path, { cluster: source.cluster, bucket, format, columns, backup: source.backup }, resume);
   const run = new ExportRun(source, output, table ?? linesOf(format, bucket, source.type));
   const line = new ProgressLine(() => run.progressState(line.elapsedMs));
-  const offSignals = onStopSignals(
-    () => run.stop(),
-    () => process.exit(EXIT.failure),
-  );
+  const offSignals = onStopSignals(() => run.stop());
   try {
     await run.finish();
   } catch (error) {

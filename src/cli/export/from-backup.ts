@@ -83,7 +83,6 @@ class BackupSource implements ExportSource {
   readonly cluster: string;
   readonly backup: string;
   readonly type: string;
-  private readonly partitions: number;
   private readonly coverage: Coverage;
   private readonly bucket: BackedUpBucket;
   private readonly rows: MergedRows;
@@ -103,7 +102,6 @@ class BackupSource implements ExportSource {
     const times = timesOf(coverage);
     this.cluster = (backups.at(-1) as Backup).cluster;
     this.backup = times.join(" and ");
-    this.partitions = coverage.partitions;
     say(`reading the backup ${this.backup}`);
     if (times.length > 1) say("a key that was changed or deleted between these times may have its earlier value");
     this.bucket =
@@ -186,7 +184,7 @@ class BackupSource implements ExportSource {
   }
 
   private async *pagesBehind(begin: Uint8Array | undefined): AsyncGenerator<Write | PageEnd> {
-    const { partitions } = this;
+    const { partitions } = this.coverage;
     let last = begin;
     let bytes = 0;
     let beganMs = performance.now();

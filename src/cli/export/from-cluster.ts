@@ -22,6 +22,7 @@ import {
   jsonOf,
   openCluster,
   problemFailure,
+  repeatablePost,
 } from "../connection/cluster.js";
 import { PatientRequests } from "../connection/patient-requests.js";
 import { CommandFailure, EXIT } from "../exit.js";
@@ -183,18 +184,9 @@ class BucketReader {
   async *read(addresses: readonly Address[]): AsyncGenerator<Write> {
     let left = addresses;
     while (left.length > 0) {
-      const body = (reads: readonly Address[]) =>
-        Buffer.from(JSON.stringify({ reads, r: this.level, merge: "never", details: true }));
-      const { results } = await this.requests.ask<BatchAnswer>(
-        (items) => ({
-          method: "POST",
-          path: "/v1/batch",
-          isRepeatable: true,
-          headers: { "Content-Type": "application/json" },
-          body: body(left.slice(0, items)),
-        }),
-        "batchItemsMax",
-      );
+      const request = (items: number) =>
+        repeatablePost("/v1/batch", { reads: left.slice(0, items), r: this.level, merge: "never", details: true });
+      const { results } = await this.requests.ask<BatchAnswer>(request, "batchItemsMax");
       const again: Address[] = [];
       for (const [index, result] of results.entries()) {
         const address = left[index] as Address;

@@ -324,10 +324,7 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
   });
   const line = new ProgressLine(() => progressState(identity.fileBytes, source, begin, run, line.elapsedMs));
   const saving = setInterval(save, CHECKPOINT_EVERY_MS);
-  const offSignals = onStopSignals(
-    () => run.stop(),
-    () => process.exit(EXIT.failure),
-  );
+  const offSignals = onStopSignals(() => run.stop());
   try {
     await run.finish(records);
   } finally {

@@ -4,7 +4,7 @@
 
 import { jsonAt } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
-import { jsonOf, problemFailure } from "../connection/cluster.js";
+import { successOf } from "../connection/cluster.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { inJsonLine, jsonLine } from "../output/one-line.js";
 import { print, say, shown } from "../output/terminal.js";
@@ -60,8 +60,7 @@ async function readPart(
     path: `${keyPath(bucket, key)}?${question}`,
     query: { r: options.consistency, timeout: options.timeout, sort: options.sort },
   });
-  if (answer.status !== 200) throw problemFailure(answer);
-  const { found, value } = jsonOf(answer) as { found: boolean; value?: unknown };
+  const { found, value } = successOf<{ found: boolean; value?: unknown }>(answer);
   const json = value === undefined ? undefined : inJsonLine(jsonAt(answer.body.toString(), ["value"]));
   const rest = jsonLine(factsOf(answer)).slice(1);
   if (options.json) print(`{"found":${found},${json === undefined ? "" : `"value":${json},`}${rest}`);

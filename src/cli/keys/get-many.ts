@@ -16,7 +16,8 @@ import {
   type ClusterResponse,
   exitCodeOf,
   jsonOf,
-  problemFailure,
+  repeatablePost,
+  successOf,
 } from "../connection/cluster.js";
 import { SizedRequests } from "../connection/paging.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
@@ -85,18 +86,11 @@ function batchOf(bucket: string, keys: readonly string[], options: ReadOptions):
   const { consistency: r, hedge, merge, timeout } = options;
   const timeoutMs = timeout === undefined ? undefined : parseDurationMs(timeout);
   const reads = keys.map((key) => ({ bucket, key }));
-  return {
-    method: "POST",
-    path: "/v1/batch",
-    isRepeatable: true,
-    headers: { "Content-Type": "application/json" },
-    body: Buffer.from(JSON.stringify({ timeoutMs, partial: true, r, hedge, merge, reads })),
-  };
+  return repeatablePost("/v1/batch", { timeoutMs, partial: true, r, hedge, merge, reads });
 }
 
 function resultsOf(answer: ClusterResponse, count: number): readonly ItemAnswer[] {
-  if (answer.status !== 200) throw problemFailure(answer);
-  const { results } = jsonOf(answer) as Partial<BatchAnswer>;
+  const { results } = successOf<Partial<BatchAnswer>>(answer);
   if (results?.length === count) return results;
   const sentence = `${answer.url} answered ${results?.length ?? "no"} results for ${count} keys`;
   throw new CommandFailure(EXIT.failure, sentence);

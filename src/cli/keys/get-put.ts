@@ -11,8 +11,7 @@ import { ENVELOPE_TYPE } from "../../api/headers.js";
 import { bareVersion } from "../../util/etag.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import { keyPath } from "../../util/network.js";
-import { parseDurationMs } from "../../util/text.js";
-import { checkBucket, checkKey } from "../arguments.js";
+import { checkBucket, checkKey, timeoutMsIn } from "../arguments.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";
 import {
   type Cluster,
@@ -183,10 +182,7 @@ export function keyLabel(bucket: string, key: string, sort: string | undefined):
 
 /** The cluster, with a timeout that leaves the node as long as `--timeout` allows. */
 export async function openForKeys(options: KeyOptions): Promise<Cluster> {
-  const timeoutMs = options.timeout === undefined ? undefined : parseDurationMs(options.timeout);
-  if (options.timeout !== undefined && timeoutMs === undefined) {
-    throw usage(`--timeout: expected a duration such as 500ms or 2s, found ${JSON.stringify(options.timeout)}`);
-  }
+  const timeoutMs = options.timeout === undefined ? undefined : timeoutMsIn(options.timeout, "500ms or 2s");
   return openCluster(options, timeoutMs);
 }
 
@@ -316,13 +312,10 @@ export function conditionHeaders({ ifAbsent, ifVersion }: PutOptions): Record<st
   return ifVersion === undefined ? {} : { "If-Match": `"${headerValue("--if-version", bareVersion(ifVersion))}"` };
 }
 
-function contextHeader(context: string | undefined): Record<string, string> {
-  return context === undefined ? {} : { "Murmur-Context": headerValue("--context", context) };
-}
-
 /** The headers of a write: its causal context and its idempotency key. */
 export function changeHeaders({ context, idempotencyKey }: ChangeHeaders): Record<string, string> {
-  const headers = contextHeader(context);
+  const headers: Record<string, string> = {};
+  if (context !== undefined) headers["Murmur-Context"] = headerValue("--context", context);
   if (idempotencyKey !== undefined) headers["Idempotency-Key"] = headerValue("--idempotency-key", idempotencyKey);
   return headers;
 }

@@ -6,13 +6,7 @@
 
 import { once } from "node:events";
 import { countOf } from "../arguments.js";
-import {
-  type Cluster,
-  type ClusterRequest,
-  type ClusterResponse,
-  jsonOf,
-  problemFailure,
-} from "../connection/cluster.js";
+import { type Cluster, type ClusterRequest, type ClusterResponse, successOf } from "../connection/cluster.js";
 import { pagesFrom, SizedRequests } from "../connection/paging.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { invocation } from "../invocation.js";
@@ -47,7 +41,7 @@ interface Page<Item> {
 
 export async function printPages<Item>(cluster: Cluster, listing: Listing<Item>): Promise<ExitCode> {
   const requests = new SizedRequests(cluster);
-  let left = limitOf(listing);
+  let left = listing.limit === undefined ? Number.POSITIVE_INFINITY : countOf("--limit", listing.limit);
   let next: string | undefined;
   let isEmpty = listing.from === undefined;
   const askPage = async (from: string | undefined): Promise<Page<Item>> =>
@@ -70,14 +64,9 @@ export async function printPages<Item>(cluster: Cluster, listing: Listing<Item>)
   return EXIT.ok;
 }
 
-function limitOf({ limit }: Pick<Listing<never>, "limit">): number {
-  return limit === undefined ? Number.POSITIVE_INFINITY : countOf("--limit", limit);
-}
-
 function pageOf<Item>(answer: ClusterResponse, { items: name }: Listing<Item>): Page<Item> {
-  if (answer.status !== 200) throw problemFailure(answer);
   type PageBody = { keys64?: string[]; next?: string | null } & Partial<Record<typeof name, Item[]>>;
-  const { [name]: items, keys64 = [], next } = jsonOf(answer) as PageBody;
+  const { [name]: items, keys64 = [], next } = successOf<PageBody>(answer);
   if (Array.isArray(items) && next !== undefined) return { items, keys64, next };
   throw new CommandFailure(EXIT.failure, `${answer.url} answered without ${name}: is it a murmur node?`);
 }

@@ -3,7 +3,7 @@
  * repairs nothing, so it shows replicas that differ for as long as they do.
  */
 import type { ReplicasReport, StampReport } from "../../api/reports/reports.js";
-import { jsonOf, problemFailure } from "../connection/cluster.js";
+import { successOf } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
@@ -36,8 +36,7 @@ export async function getReplicas(bucket: string, key: string, options: ReadOpti
       `${answer.url} cannot show replicas: name a node of release 0.2.0 or later with --node`,
     );
   }
-  if (answer.status !== 200) throw problemFailure(answer);
-  const report = jsonOf(answer) as ReplicasReport;
+  const report = successOf<ReplicasReport>(answer);
   const { replicas } = report;
   if (options.json) printJson(report);
   else {

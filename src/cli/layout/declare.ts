@@ -2,7 +2,7 @@
  * Declares the commands that show and change which nodes store what: `murmur ring`, `owners` and `layout`.
  */
 import type { Command } from "commander";
-import { CONFIG, declare, JSON_OUT, KEY, NODE, type OnExit, withClusterOptions } from "../options.js";
+import { declare, KEY, type OnExit, withClusterOptions } from "../options.js";
 
 const WEIGHT = "with twice the weight, a node owns twice the partitions";
 const WAIT = "return when the change is done, and those who leave have handed everything over";
@@ -47,22 +47,17 @@ export function addLayoutCommands(program: Command, onExit: OnExit): void {
 }
 
 function addRingCommands(program: Command, onExit: OnExit): void {
-  declare(program, "ring", "show how the partitions are spread over the nodes", [
+  const ring = declare(program, "ring", "show how the partitions are spread over the nodes", [
     "murmur ring",
     "murmur ring --partition 17",
-  ])
-    .option("--partition <number>", "show the replicas of this partition only")
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (options) => onExit(await (await import("./ring.js")).ring(options)));
-  declare(program, "owners", "show which nodes store a key", ["murmur owners users ada"])
+  ]).option("--partition <number>", "show the replicas of this partition only");
+  withClusterOptions(ring).action(async (options) => onExit(await (await import("./ring.js")).ring(options)));
+  const owners = declare(program, "owners", "show which nodes store a key", ["murmur owners users ada"])
     .argument("<bucket>")
-    .addArgument(KEY())
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (bucket, key, options) => onExit(await (await import("./ring.js")).owners(bucket, key, options)));
+    .addArgument(KEY());
+  withClusterOptions(owners).action(async (bucket, key, options) =>
+    onExit(await (await import("./ring.js")).owners(bucket, key, options)),
+  );
 }
 
 function addStagingCommands(layout: Command, onExit: OnExit): void {

@@ -52,11 +52,3 @@ function phaseText({ change }: LayoutReport): string {
 export function layoutText({ version, digest }: ClusterStatus["layout"]): string {
   return `layout ${version} (${digest.slice(0, 8)})`;
 }
-
-/** A replication setting for people, such as `3` or `dc1: 3, dc2: 2`. */
-export function replicaCountsText(replication: unknown): string {
-  if (typeof replication !== "object" || replication === null) return String(replication);
-  return Object.entries(replication)
-    .map(([datacenter, count]) => `${datacenter}: ${count}`)
-    .join(", ");
-}

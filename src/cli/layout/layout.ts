@@ -5,8 +5,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport, PlanReport } from "../../api/reports/layout-reports.js";
-import { parseDurationMs } from "../../util/text.js";
 import { bytesText } from "../../util/words.js";
+import { timeoutMsIn } from "../arguments.js";
 import { type AskClusterLog, openClusterLog } from "../cluster-log/requests.js";
 import { type ClusterOptions, configPath, loadConfig, subjectOfFailure, Unanswered } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
@@ -184,9 +184,7 @@ function printStatus(report: LayoutReport, { json }: ClusterOptions): void {
 function timeoutMsOf({ wait, timeout }: WaitOptions): number {
   if (timeout === undefined) return Number.POSITIVE_INFINITY;
   if (!wait) throw usage("--timeout goes with --wait");
-  const timeoutMs = parseDurationMs(timeout);
-  if (timeoutMs) return timeoutMs;
-  throw usage(`--timeout: expected a duration such as 30s or 2h, found ${JSON.stringify(timeout)}`);
+  return timeoutMsIn(timeout, "30s or 2h", 1);
 }
 
 /** Waits for the end of the change. Nodes may restart meanwhile, and the next one that answers may be behind. */

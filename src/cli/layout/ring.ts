@@ -3,12 +3,12 @@
  */
 import type { OwnersStatus, RingStatus } from "../../api/reports/reports.js";
 import { ownersPath } from "../../util/network.js";
+import { replicaCountsText } from "../../util/words.js";
 import { checkBucket, checkKey } from "../arguments.js";
 import { askJson, type ClusterOptions, openCluster } from "../connection/cluster.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { bar, counted, grouped, paint, print, printJson, shown, table } from "../output/terminal.js";
-
-import { layoutText, replicaCountsText } from "./layout-text.js";
+import { layoutText } from "./layout-text.js";
 
 const BAR_CELLS = 30;
 

@@ -3,7 +3,7 @@
  */
 import { Argument, type Command } from "commander";
 import { LOG_LEVELS } from "../../core/ports.js";
-import { CONFIG, declare, JSON_OUT, NODE, type OnExit } from "../options.js";
+import { declare, type OnExit, withClusterOptions } from "../options.js";
 
 export function addMaintenanceCommands(program: Command, onExit: OnExit): void {
   addStoppingCommands(program, onExit);
@@ -11,52 +11,47 @@ export function addMaintenanceCommands(program: Command, onExit: OnExit): void {
 }
 
 function addStoppingCommands(program: Command, onExit: OnExit): void {
-  declare(program, "drain", "stop a node in order: it finishes its requests, and refuses new ones", [
+  const drain = declare(program, "drain", "stop a node in order: it finishes its requests, and refuses new ones", [
     "murmur drain n2",
     "murmur ok-to-stop n2 && murmur drain n2",
-  ])
-    .argument("<node>", "the id of a node")
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (node, options) => onExit(await (await import("./stopping.js")).drain(node, options)));
-  declare(program, "ok-to-stop", "check whether nodes can be stopped now: exit code 0 (yes) or 1 (no)", [
-    "murmur ok-to-stop n2 && systemctl restart murmur@n2",
-    "murmur ok-to-stop n2 --disk",
-  ])
+  ]).argument("<node>", "the id of a node");
+  withClusterOptions(drain).action(async (node, options) =>
+    onExit(await (await import("./stopping.js")).drain(node, options)),
+  );
+  const okToStop = declare(
+    program,
+    "ok-to-stop",
+    "check whether nodes can be stopped now: exit code 0 (yes) or 1 (no)",
+    ["murmur ok-to-stop n2 && systemctl restart murmur@n2", "murmur ok-to-stop n2 --disk"],
+  )
     .argument("<node...>", "ids of nodes, to be stopped at the same time")
-    .option("--disk", "check that no data are lost with their disks (default: that QUORUM requests go on)")
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (nodes, options) => onExit(await (await import("./stopping.js")).okToStop(nodes, options)));
-  declare(
+    .option("--disk", "check that no data are lost with their disks (default: that QUORUM requests go on)");
+  withClusterOptions(okToStop).action(async (nodes, options) =>
+    onExit(await (await import("./stopping.js")).okToStop(nodes, options)),
+  );
+  const acceptDataLoss = declare(
     program,
     "accept-data-loss",
     'accept the data loss of replaced disks, so that missing keys are "not found" again',
     ["murmur accept-data-loss"],
-  )
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (options) => onExit(await (await import("./accept-data-loss.js")).acceptDataLoss(options)));
+  );
+  withClusterOptions(acceptDataLoss).action(async (options) =>
+    onExit(await (await import("./accept-data-loss.js")).acceptDataLoss(options)),
+  );
 }
 
 function addUpkeepCommands(program: Command, onExit: OnExit): void {
-  declare(program, "log-level", "show or set what nodes log, while they run", [
+  const logLevel = declare(program, "log-level", "show or set what nodes log, while they run", [
     "murmur log-level",
     "murmur log-level debug",
     "murmur log-level info n2",
   ])
     .addArgument(new Argument("[level]", "from the most lines to none").choices(LOG_LEVELS))
-    .argument("[node...]", "ids of nodes (default: all)")
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (level, nodes, options) =>
-      onExit(await (await import("./log-level.js")).logLevel(level, nodes, options)),
-    );
-  declare(program, "hints", "list hints: writes that nodes keep for a replica that missed them", [
+    .argument("[node...]", "ids of nodes (default: all)");
+  withClusterOptions(logLevel).action(async (level, nodes, options) =>
+    onExit(await (await import("./log-level.js")).logLevel(level, nodes, options)),
+  );
+  const hints = declare(program, "hints", "list hints: writes that nodes keep for a replica that missed them", [
     "murmur hints",
     "murmur hints --wait --timeout 10s",
     "murmur hints --json",
@@ -65,20 +60,14 @@ function addUpkeepCommands(program: Command, onExit: OnExit): void {
     .option(
       "--timeout <duration>",
       "wait at most this long (default: 30s); beyond requestDeadlineMsMax it waits for newer hints too",
-    )
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (options) => onExit(await (await import("./hints.js")).hints(options)));
-  declare(program, "repair", "check and repair all replicas now, and wait for the result", [
+    );
+  withClusterOptions(hints).action(async (options) => onExit(await (await import("./hints.js")).hints(options)));
+  const repair = declare(program, "repair", "check and repair all replicas now, and wait for the result", [
     "murmur repair",
     "murmur repair --check",
     "murmur repair --node http://127.0.0.1:8103 --bucket users",
   ])
     .option("--check", "only report what differs or is damaged, and repair nothing")
-    .option("--bucket <bucket>", "only the records in this bucket")
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (options) => onExit(await (await import("./repair.js")).repair(options)));
+    .option("--bucket <bucket>", "only the records in this bucket");
+  withClusterOptions(repair).action(async (options) => onExit(await (await import("./repair.js")).repair(options)));
 }

@@ -7,8 +7,8 @@
  */
 
 import type { HintsReport } from "../../api/reports/reports.js";
-import { parseDurationMs } from "../../util/text.js";
-import { type Cluster, type ClusterOptions, jsonOf, limitFromRefusal, problemFailure } from "../connection/cluster.js";
+import { timeoutMsIn } from "../arguments.js";
+import { type Cluster, type ClusterOptions, limitFromRefusal, successOf } from "../connection/cluster.js";
 import { askEach, eachNode, exitCodeOfAll, reportOf, sayFailures } from "../connection/each-node.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
 import { counted, grouped, paint, print, printJson, say, span, table } from "../output/terminal.js";
@@ -54,10 +54,7 @@ function rowOf(node: string, target: HintsReport["targets"][number]): string[] {
 
 /** Waits until all nodes have delivered their hints. Fails when hints are left, or when a node does not answer. */
 async function flush(options: HintsOptions): Promise<ExitCode> {
-  const timeoutMs = options.timeout === undefined ? WAIT_MS : parseDurationMs(options.timeout);
-  if (timeoutMs === undefined || timeoutMs === 0) {
-    throw usage(`--timeout: expected a duration such as 500ms or 30s, found ${JSON.stringify(options.timeout)}`);
-  }
+  const timeoutMs = options.timeout === undefined ? WAIT_MS : timeoutMsIn(options.timeout, "500ms or 30s", 1);
   const answers = await eachNode(options, timeoutMs, (node) => flushNode(node, timeoutMs));
   if (options.json) printJson(answers.map(reportOf));
   else for (const { status } of answers) if (status !== undefined) print(sentenceOf(status));
@@ -83,8 +80,7 @@ async function flushNode(node: Cluster, timeoutMs: number): Promise<Flushed> {
       longestMs = nodeLimitMs;
       continue;
     }
-    if (answer.status !== 200) throw problemFailure(answer);
-    const flushed = jsonOf(answer) as Flushed;
+    const flushed = successOf<Flushed>(answer);
     first ??= flushed;
     if (flushed.complete) return { ...flushed, hints: first.hints };
     if (waitMs === leftMs) return flushed;

@@ -5,8 +5,8 @@
 import type { LogLevelReport } from "../../api/reports/reports.js";
 import type { LogLevel } from "../../core/ports.js";
 import { askJson, type ClusterOptions, type ClusterRequest, targetsOf } from "../connection/cluster.js";
-import { askTargets, reportOf, sayFailures, targetNamed } from "../connection/each-node.js";
-import { EXIT, type ExitCode } from "../exit.js";
+import { askTargets, exitCodeOfAll, reportOf, sayFailures, targetNamed } from "../connection/each-node.js";
+import type { ExitCode } from "../exit.js";
 import { print, printJson, table } from "../output/terminal.js";
 
 const LOG_LEVEL_PATH = "/v1/log-level";
@@ -31,5 +31,5 @@ export async function logLevel(
     print(table(rows));
     sayFailures(answers);
   }
-  return answers.every(({ failure }) => failure === undefined) ? EXIT.ok : EXIT.failure;
+  return exitCodeOfAll(answers);
 }

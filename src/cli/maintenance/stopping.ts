@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { LayoutReport } from "../../api/reports/layout-reports.js";
 import type { ClusterStatus, HintsReport, RingStatus } from "../../api/reports/reports.js";
 import type { Level } from "../../core/config/limits.js";
-import { planFor } from "../../core/coordinator/quorum.js";
+import { planFor, quorumOf } from "../../core/coordinator/quorum.js";
 import { isLocalUrl } from "../../util/network.js";
 import { checkNodeIds } from "../arguments.js";
 import {
@@ -25,7 +25,7 @@ import {
 } from "../connection/cluster.js";
 import { targetNamed } from "../connection/each-node.js";
 import { askReadiness } from "../connection/readiness.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, ignoreFailure } from "../exit.js";
 import { commandLine, counted, paint, print, printJson, say } from "../output/terminal.js";
 
 export interface OkToStopOptions extends ClusterOptions {
@@ -56,7 +56,7 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   const otherTroubles = ids.flatMap((node, index) =>
     stopped.includes(node) || troubles[index] === undefined ? [] : `${node} ${troubles[index]}`,
   );
-  const forQuorum = shortagesFor(majorityOf);
+  const forQuorum = shortagesFor(quorumOf);
   const reasons = reasonsFor(isDisk ? shortagesFor(survivorsOf) : forQuorum, isDisk, names, otherTroubles);
   const hints = isDisk ? await hintsAt(nodes.filter(({ node }) => stopped.includes(node)).map(urlOf)) : 0;
   if (hints > 0)
@@ -117,33 +117,20 @@ async function nonMembers(cluster: Cluster): Promise<LayoutReport["members"]> {
 
 /** Why a node is not ready, or undefined when it is. */
 async function notReadyReason(url: string): Promise<string | undefined> {
-  try {
-    const { isReady, reason } = await askReadiness(new Cluster([url], ANSWER_TIMEOUT_MS));
-    if (isReady) return undefined;
-    return `is not ready${reason === undefined ? "" : ` (${reason})`}`;
-  } catch (error) {
-    if (!(error instanceof CommandFailure)) throw error;
-    return "does not answer";
-  }
+  const readiness = await askReadiness(new Cluster([url], ANSWER_TIMEOUT_MS)).catch(ignoreFailure);
+  if (readiness === undefined) return "does not answer";
+  if (readiness.isReady) return undefined;
+  return `is not ready${readiness.reason === undefined ? "" : ` (${readiness.reason})`}`;
 }
 
 /** The number of hints on the disks of these nodes. */
 async function hintsAt(urls: readonly string[]): Promise<number> {
   const counts = urls.map(async (url) => {
-    try {
-      const { targets } = await askJson<HintsReport>(new Cluster([url], ANSWER_TIMEOUT_MS), "/v1/hints");
-      return targets.reduce((sum, target) => sum + target.hints, 0);
-    } catch (error) {
-      if (!(error instanceof CommandFailure)) throw error;
-      say(`${url} does not answer: hints for other nodes may be on its disk`);
-      return 0;
-    }
+    const report = await askJson<HintsReport>(new Cluster([url], ANSWER_TIMEOUT_MS), "/v1/hints").catch(ignoreFailure);
+    if (report === undefined) say(`${url} does not answer: hints for other nodes may be on its disk`);
+    return report?.targets.reduce((sum, target) => sum + target.hints, 0) ?? 0;
   });
   return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0);
-}
-
-function majorityOf(replicas: number): number {
-  return Math.floor(replicas / 2) + 1;
 }
 
 /**
@@ -151,7 +138,7 @@ function majorityOf(replicas: number): number {
  * QUORUM.
  */
 function survivorsOf(replicas: number): number {
-  return replicas - majorityOf(replicas) + 1;
+  return replicas - quorumOf(replicas) + 1;
 }
 
 function shortageOf(

@@ -4,7 +4,7 @@
 import type { SlowReport, SlowRequest } from "../../api/reports/slow-reports.js";
 import { silenceText } from "../../util/words.js";
 import { checkBucket, countOf } from "../arguments.js";
-import { type ClusterOptions, jsonOf, openCluster, problemFailure } from "../connection/cluster.js";
+import { type ClusterOptions, openCluster, successOf } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { counted, grouped, paint, print, printJson, say, shown, table } from "../output/terminal.js";
@@ -31,8 +31,7 @@ export async function slow(options: SlowOptions): Promise<ExitCode> {
   const request = { method: "GET", path: "/v1/cluster/slow", query: { bucket, id, limit: String(limit) } } as const;
   const answer = await (await openCluster(options)).ask(request);
   if (answer.status === 404) throw new CommandFailure(EXIT.failure, TOO_OLD);
-  if (answer.status !== 200) throw problemFailure(answer);
-  const report = jsonOf(answer) as SlowReport;
+  const report = successOf<SlowReport>(answer);
   if (options.json) printJson(report);
   else printReport(report);
   // A script may look for a request that only the missing node knows.

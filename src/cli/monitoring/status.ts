@@ -11,6 +11,7 @@ import { type MissingCopies, missingCopiesOf } from "../../core/ring/missing-cop
 import { type Finding, type NodeReport, type Verdict, verdictOf } from "../../server/survey/verdict.js";
 import { authority } from "../../util/network.js";
 import { durationText } from "../../util/text.js";
+import { replicaCountsText } from "../../util/words.js";
 import {
   ANSWER_TIMEOUT_MS,
   askJson,
@@ -21,8 +22,8 @@ import {
   openCluster,
   urlOf,
 } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
-import { layoutText, replicaCountsText } from "../layout/layout-text.js";
+import { EXIT, type ExitCode, ignoreFailure } from "../exit.js";
+import { layoutText } from "../layout/layout-text.js";
 import { visible } from "../output/one-line.js";
 import { asTyped, counted, grouped, paint, print, printJson, shown, span, table } from "../output/terminal.js";
 import { editFindings, editsOf, editText } from "./file-edits.js";
@@ -49,7 +50,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
   const isAnyDown = reports.some(({ nodes }) => nodes.some(({ state }) => state === "down"));
   const answering = new Cluster(cluster.nodes.filter(({ state }) => state === "up").map(urlOf), ANSWER_TIMEOUT_MS);
   const ring = isAnyDown
-    ? await ifAnswered<RingStatus>(options.node === undefined ? answering : asked, "/v1/ring")
+    ? await askJson<RingStatus>(options.node === undefined ? answering : asked, "/v1/ring").catch(ignoreFailure)
     : undefined;
   const started = await settingsOfAll(options.node === undefined ? undefined : asked, reports);
   const edits = file === undefined || path === undefined ? [] : editsOf(file, path, cluster, started);
@@ -151,7 +152,7 @@ async function reportsOfOthers({ cluster, self, nodes }: ClusterStatus): Promise
   const pending = nodes.map(async (node) => {
     if (node.node === self) return [];
     const other = new Cluster([urlOf(node)], node.state === "up" ? ANSWER_TIMEOUT_MS : DOWN_ANSWER_TIMEOUT_MS);
-    const report = await ifAnswered<ClusterStatus>(other, "/v1/cluster");
+    const report = await askJson<ClusterStatus>(other, "/v1/cluster").catch(ignoreFailure);
     // Behind a tunnel or in containers, a node's address may be another node's from here.
     return report?.cluster === cluster && report.self === node.node ? [report] : [];
   });
@@ -168,17 +169,10 @@ async function settingsOfAll(
   const pending = answering.map(async (node) => {
     const cluster =
       named !== undefined && node.node === first.self ? named : new Cluster([urlOf(node)], ANSWER_TIMEOUT_MS);
-    const report = await ifAnswered<SettingsReport>(cluster, "/v1/settings");
+    const report = await askJson<SettingsReport>(cluster, "/v1/settings").catch(ignoreFailure);
     return report?.node === node.node ? [report] : [];
   });
   return (await Promise.all(pending)).flat();
-}
-
-function ifAnswered<Report>(cluster: Cluster, path: string): Promise<Report | undefined> {
-  return askJson<Report>(cluster, path).catch((error: unknown) => {
-    if (error instanceof CommandFailure) return undefined;
-    throw error;
-  });
 }
 
 function printVerdict({ level, sentence, findings }: Verdict): void {

@@ -41,9 +41,11 @@ export async function watch(options: WatchOptions): Promise<ExitCode> {
   return EXIT.ok;
 }
 
-interface WatchedNode extends Watched {
+/** The state of a node's event stream, and the latest figures of the node. */
+interface WatchedNode {
   node: string;
-  state: Watched["state"];
+  state: "connecting" | "open" | "silent" | "lost";
+  /** The latest figures. They are undefined before the first ones, and while the node is silent or lost. */
   stats: StatsEvent | undefined;
   heardMs: number;
   /** The node has said that it stops, so the end of its stream is expected. */
@@ -200,14 +202,6 @@ function clockTime(): string {
   return new Date().toTimeString().slice(0, 8);
 }
 
-/** The state of a node's event stream, and the latest figures of the node. */
-interface Watched {
-  readonly node: string;
-  readonly state: "connecting" | "open" | "silent" | "lost";
-  /** The latest figures. They are undefined before the first ones, and while the node is silent or lost. */
-  readonly stats: StatsEvent | undefined;
-}
-
 /**
  * The figures of the cluster, over all nodes that send theirs. Percentiles of several nodes cannot be added up: p50 is
  * the median of the nodes' medians, weighted by their requests, and p99 is that of the worst node.
@@ -270,7 +264,7 @@ const TIME_WIDTH = 8;
 const LEAST = ["rss MiB", "records held", "repairs/s", "hedges/s", "lag ms", "p50 ms", "failed/s"];
 
 /** The columns that fit the terminal beside the marks of all nodes. */
-function columnsBeside(watched: readonly Watched[]): readonly Column[] {
+function columnsBeside(watched: readonly WatchedNode[]): readonly Column[] {
   const marks = watched.map(({ node }) => `${node}?`).join(" ");
   const lineWidth = (columns: readonly Column[]) =>
     width(headLine(columns)) + Math.max(0, width(marks) - LAST_HEAD.length);
@@ -288,7 +282,7 @@ function headLine(columns: readonly Column[]): string {
   return ["time".padEnd(TIME_WIDTH), "up".padStart(5), ...columns.map(([head]) => head), LAST_HEAD].join("  ");
 }
 
-function totalsLine(at: string, totals: Totals, watched: readonly Watched[], columns: readonly Column[]): string {
+function totalsLine(at: string, totals: Totals, watched: readonly WatchedNode[], columns: readonly Column[]): string {
   const open = watched.filter(({ state }) => state === "open").length;
   const up = `${open}/${watched.length}`.padStart(5);
   const cells = columns.map(([head, cell]) => cell(totals).padStart(head.length));
@@ -300,7 +294,7 @@ const MARKS =
 
 const LEVELS = "▁▂▃▄▅▆▇█";
 
-function marksOf(watched: readonly Watched[]): string {
+function marksOf(watched: readonly WatchedNode[]): string {
   const loads = watched.map(({ stats }) =>
     stats === undefined ? 0 : sumOf(stats.perSecond.reads) + sumOf(stats.perSecond.writes),
   );
@@ -308,7 +302,7 @@ function marksOf(watched: readonly Watched[]): string {
   return watched.map((each, index) => `${each.node}${markOf(each, (loads[index] as number) / most)}`).join(" ");
 }
 
-function markOf({ state, stats }: Watched, share: number): string {
+function markOf({ state, stats }: WatchedNode, share: number): string {
   if (state === "lost") return paint("red", "x");
   if (state === "silent") return paint("red", "?");
   if (stats === undefined) return paint("dim", "·");

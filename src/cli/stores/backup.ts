@@ -21,22 +21,25 @@ import { backupFormatOf, missingRowsOf, type Part, readPart } from "../../server
 import type { CopyCounts } from "../../server/storage/backup-rows.js";
 import { type JobResult, Snapshots } from "../../server/storage/backup-threads.js";
 import { errorCode } from "../../server/storage/errors.js";
-import { parseDurationMs } from "../../util/text.js";
-import { checkNodeIds } from "../arguments.js";
+import { checkNodeIds, timeoutMsIn } from "../arguments.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
 import { missingRowsText, partsAt, restoredMembers } from "./backup-fit.js";
 import { openWithinHold, type StoresHere, sayHoldRisk } from "./backup-hold.js";
 
-export interface BackupOptions {
+/** The options of every command that works on the stores of this machine. */
+export interface StoreOptions {
   readonly config?: string;
   readonly data?: string;
+  readonly json?: boolean;
+}
+
+export interface BackupOptions extends StoreOptions {
   readonly list?: boolean;
   readonly together?: boolean;
   readonly timeout?: string;
-  readonly json?: boolean;
 }
 
 const MIB = 1024 * 1024;
@@ -112,9 +115,7 @@ interface CopiedStores {
 async function copyStores(dir: string, here: StoresHere, options: BackupOptions): Promise<CopiedStores> {
   const { config, nodes, stores } = here;
   const { timeout = WAIT, together } = options;
-  const timeoutMs = parseDurationMs(timeout);
-  if (timeoutMs === undefined)
-    throw usage(`--timeout: expected a duration such as 30m, found ${JSON.stringify(timeout)}`);
+  const timeoutMs = timeoutMsIn(timeout, "30m");
   // An open snapshot lets its node's write-ahead log grow. So only hosts that share a hold open theirs before their turn.
   const early = together ? undefined : await backupInTurn(dir, config.cluster, { timeout, timeoutMs });
   const snapshots = await Snapshots.prepare(stores);
@@ -193,10 +194,7 @@ export function nodesNamed(
 }
 
 /** The nodes that a command names, or those of this machine: all but the ones on hosts of which no store is here. */
-export function nodesHere(
-  ids: readonly string[],
-  options: Pick<BackupOptions, "config" | "data">,
-): ReturnType<typeof nodesNamed> {
+export function nodesHere(ids: readonly string[], options: StoreOptions): ReturnType<typeof nodesNamed> {
   const named = nodesNamed(ids, options);
   const { config } = named;
   const stored = config.nodes.filter(({ id }) => existsSync(join(options.data ?? config.data, id)));

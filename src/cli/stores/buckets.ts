@@ -9,19 +9,13 @@ import { withBackup } from "../../server/storage/backup-rows.js";
 import { type BucketSize, bucketSizesIn } from "../../server/storage/bucket-sizes.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { grouped, print, printJson, say, sayFailure, table } from "../output/terminal.js";
-import { nodesHere } from "./backup.js";
-
-export interface BucketsOptions {
-  readonly config?: string;
-  readonly data?: string;
-  readonly json?: boolean;
-}
+import { nodesHere, type StoreOptions } from "./backup.js";
 
 /** Follows the name of a bucket whose records wait for their purge. */
 const DROPPED = " (dropped)";
 const MIB = 1024 * 1024;
 
-export function buckets(ids: readonly string[], options: BucketsOptions): ExitCode {
+export function buckets(ids: readonly string[], options: StoreOptions): ExitCode {
   const { config, nodes } = nodesHere(ids, options);
   const sums = new Map<string, BucketSize>();
   const types = new Map([...config.buckets].map(([name, { type }]) => [name, type]));

@@ -26,18 +26,15 @@ import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
-import { nodesNamed, sayDamage, withRemedy } from "./backup.js";
+import { nodesNamed, type StoreOptions, sayDamage, withRemedy } from "./backup.js";
 import { missingRowsText, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
 import { halfTransactionRisk } from "./backup-hold.js";
 import { keepRevocations, type RestoredTokens, sayTokens } from "./restore-tokens.js";
 
-export interface RestoreOptions {
-  readonly config?: string;
-  readonly data?: string;
+export interface RestoreOptions extends StoreOptions {
   readonly at?: string;
   readonly replace?: boolean;
   readonly force?: boolean;
-  readonly json?: boolean;
 }
 
 /** A node, its backup, and the place for its new store. */

@@ -6,17 +6,11 @@ import { DiskBroken, StorageOpenError } from "../../server/storage/errors.js";
 import { type Upgraded, upgradeStore } from "../../server/storage/upgrade.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { grouped, print, printJson, sayFailure } from "../output/terminal.js";
-import { nodesHere } from "./backup.js";
-
-export interface UpgradeOptions {
-  readonly config?: string;
-  readonly data?: string;
-  readonly json?: boolean;
-}
+import { nodesHere, type StoreOptions } from "./backup.js";
 
 const MIB = 1024 * 1024;
 
-export function upgradeStores(ids: readonly string[], options: UpgradeOptions): ExitCode {
+export function upgradeStores(ids: readonly string[], options: StoreOptions): ExitCode {
   const { config, nodes } = nodesHere(ids, options);
   const done: object[] = [];
   for (const node of nodes) {

@@ -2,7 +2,7 @@
  * Declares the commands for access tokens: `murmur token create`, `list` and `revoke`.
  */
 import type { Command } from "commander";
-import { CONFIG, declare, JSON_OUT, NODE, type OnExit } from "../options.js";
+import { declare, type OnExit, withClusterOptions } from "../options.js";
 
 export function addTokenCommands(program: Command, onExit: OnExit): void {
   const token = declare(program, "token", "create, list and revoke access tokens", [
@@ -11,7 +11,7 @@ export function addTokenCommands(program: Command, onExit: OnExit): void {
     "murmur token revoke shop",
   ]).helpCommand(false);
   const collect = (role: string, roles: readonly string[] = []) => [...roles, role];
-  declare(token, "create", "create a token and print it; it is shown only once", [
+  const create = declare(token, "create", "create a token and print it; it is shown only once", [
     "murmur token create shop --role read --role write:carts,sessions > shop.token",
     "murmur token create prometheus --role metrics --ttl 365d",
     "murmur token create admin --role admin --file tokens",
@@ -23,21 +23,19 @@ export function addTokenCommands(program: Command, onExit: OnExit): void {
       collect,
     )
     .option("--ttl <duration>", "how long it is valid, such as 30d (default: until it is revoked)")
-    .option("--file <file>", "add it to this tokens file (security.tokensFile), without a running cluster")
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (name, options) => onExit(await (await import("./token.js")).createToken(name, options)));
-  declare(token, "list", "list the tokens with their roles", ["murmur token list", "murmur token list --json"])
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (options) => onExit(await (await import("./token.js")).listTokens(options)));
-  declare(token, "revoke", "revoke a token for ever, on all nodes", ["murmur token revoke shop"])
+    .option("--file <file>", "add it to this tokens file (security.tokensFile), without a running cluster");
+  withClusterOptions(create).action(async (name, options) =>
+    onExit(await (await import("./token.js")).createToken(name, options)),
+  );
+  const list = declare(token, "list", "list the tokens with their roles", [
+    "murmur token list",
+    "murmur token list --json",
+  ]);
+  withClusterOptions(list).action(async (options) => onExit(await (await import("./token.js")).listTokens(options)));
+  const revoke = declare(token, "revoke", "revoke a token for ever, on all nodes", ["murmur token revoke shop"])
     .argument("<name>")
-    .option("--force", "also if it is the last token of an administrator")
-    .addOption(CONFIG())
-    .addOption(NODE())
-    .addOption(JSON_OUT())
-    .action(async (name, options) => onExit(await (await import("./token.js")).revokeToken(name, options)));
+    .option("--force", "also if it is the last token of an administrator");
+  withClusterOptions(revoke).action(async (name, options) =>
+    onExit(await (await import("./token.js")).revokeToken(name, options)),
+  );
 }

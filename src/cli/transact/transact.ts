@@ -6,10 +6,10 @@ import { isUtf8 } from "node:buffer";
 import type { ProblemAnswer, TransactionAnswer } from "../../api/answers.js";
 import { MurmurError, type TransactItems, type TransactionKey } from "../../client/client.js";
 import { LIMITS } from "../../core/config/limits.js";
-import { JSON_TYPE } from "../../util/json-value.js";
+import { isObject, JSON_TYPE } from "../../util/json-value.js";
 import { parseSentJson, sentText } from "../../util/sent-json.js";
 import { parseDurationMs } from "../../util/text.js";
-import { type Cluster, jsonOf, problemFailure } from "../connection/cluster.js";
+import { type Cluster, jsonOf, repeatablePost, successOf } from "../connection/cluster.js";
 import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
 import { checkFile, openSource } from "../import/source.js";
@@ -75,10 +75,6 @@ async function readTransaction(file: string): Promise<Fields> {
   throw usage(`${name}: expected an object with the lists "writes" and "checks", or "reads" alone`);
 }
 
-function isObject(json: unknown): json is Fields {
-  return typeof json === "object" && json !== null && !Array.isArray(json);
-}
-
 /**
  * A list of items as the client takes it, which also reports their mistakes. Values keep their digits, and the version
  * `null` stands for undefined, which JSON lacks.
@@ -97,9 +93,7 @@ function forClient(items: unknown): unknown {
 }
 
 async function printReads(cluster: Cluster, fields: Fields, { json }: TransactOptions): Promise<ExitCode> {
-  const headers = { "Content-Type": JSON_TYPE };
-  const body = Buffer.from(JSON.stringify(fields));
-  const answer = await cluster.ask({ method: "POST", path: "/v1/transaction", isRepeatable: true, headers, body });
+  const answer = await cluster.ask(repeatablePost("/v1/transaction", fields));
   if (answer.status === 404)
     throw new CommandFailure(EXIT.levelNotMet, `${answer.url} does not know transactions: upgrade all nodes`);
   if (answer.status === 400) {
@@ -107,8 +101,7 @@ async function printReads(cluster: Cluster, fields: Fields, { json }: TransactOp
     const problem = jsonOf(answer) as Partial<ProblemAnswer>;
     throw new CommandFailure(EXIT.usage, `bad-request: ${problem.detail}`, problem);
   }
-  if (answer.status !== 200) throw problemFailure(answer);
-  const { results } = jsonOf(answer) as TransactionAnswer;
+  const { results } = successOf<TransactionAnswer>(answer);
   for (const [index, read] of (fields.reads as readonly TransactionKey[]).entries()) {
     const { value, contentType, expiresAt, context: version = null } = results[index] ?? {};
     if (json) printJson({ ...read, found: value !== undefined, value, contentType, version, expiresAt });

@@ -3,6 +3,7 @@
  */
 
 import { asBuffer, textOf } from "../../util/bytes.js";
+import { isObject } from "../../util/json-value.js";
 import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
 import type { HttpEdge } from "../http/server/http-edge.js";
 import { sendTogether } from "../http/server/responses.js";
@@ -18,7 +19,6 @@ import type { Caller } from "./tables/lifecycle.js";
 import { tableOperations } from "./tables/operations.js";
 import { Upkeep } from "./tables/upkeep.js";
 import { unsupportedOperation } from "./unsupported.js";
-import { isObject } from "./values/check.js";
 import { answerHeaders, errorAnswer, type Target, type WireError } from "./wire.js";
 
 const INTERNAL: WireError = { type: "InternalServerError", message: "see the log of this node", status: 500 };

@@ -4,9 +4,11 @@
  * DynamoDB reports faults in this order: a wrong JSON type, a bad table name, all violated constraints together, and
  * the first bad attribute value. It ignores unknown members, and takes `null` for an absent one.
  */
+
+import { isObject } from "../../util/json-value.js";
 import type { TimeSlices } from "../edge/queues/time-slices.js";
 import { DynamoError, excerpt, invalid, malformed } from "./errors.js";
-import { checkedItem, checkedValue, isObject } from "./values/check.js";
+import { checkedItem, checkedValue } from "./values/check.js";
 import { type AttributeValue, type Item, setOwn } from "./values/value.js";
 
 type RunCheck = (check: (json: unknown) => unknown, json: unknown) => unknown;

@@ -2,11 +2,12 @@
  * What a slow request was about, for `murmur slow`. Its input is read again, so that fast requests need not keep anything.
  */
 import type { NamedKey, RequestScope } from "../../core/node/request-scope.js";
+import { isObject } from "../../util/json-value.js";
 import { addressOfItem, keyAttributesOf, pick } from "./items/keys.js";
 import type { Input } from "./operation.js";
 import type { TableCache } from "./tables/cache.js";
 import { nameIn } from "./tables/names.js";
-import { checkedItem, isObject } from "./values/check.js";
+import { checkedItem } from "./values/check.js";
 import type { Item } from "./values/value.js";
 
 /** No valid request has more items. */

@@ -2,13 +2,9 @@
  * Adds up the hot keys of several nodes, for the dashboard and for `murmur top`.
  */
 
-interface HotKey {
-  readonly bucket: string;
-  readonly key: string;
-  readonly readsPerSecond: number;
-  readonly writesPerSecond: number;
-  readonly errorPerSecond: number;
-}
+import type { TopReport } from "../../api/reports/reports.js";
+
+type HotKey = TopReport["keys"][number];
 
 /** Returns each key once, with the sums of its rates over all reports. The hottest key comes first. */
 export function sumHotKeys(reports: readonly { readonly keys: readonly HotKey[] }[]): HotKey[] {

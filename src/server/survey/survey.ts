@@ -3,7 +3,6 @@
  * over their own connections, so it needs neither a token nor their ports for clients.
  */
 
-import type { ZodType } from "zod";
 import type { TypeOf } from "../../api/reports/fields.js";
 import { type IndexesReport, OWN_INDEXES } from "../../api/reports/index-reports.js";
 import { CONFLICTS, TOP } from "../../api/reports/reports.js";
@@ -17,6 +16,7 @@ import {
   type Vitals,
 } from "../../api/reports/survey-reports.js";
 import type { PeerAnswer, PeerQuestion } from "../../core/node/node-api.js";
+import { tryParseJson } from "../../util/exact-json.js";
 import type { Edge } from "../edge/edge.js";
 import type { ReadableMeter } from "../edge/request-sampler.js";
 import { History } from "./history.js";
@@ -97,7 +97,8 @@ export class Survey {
     const missing: Missing[] = [];
     for (const [index, { node }] of others.entries()) {
       const answer = answers[index] as PeerAnswer;
-      const report = "json" in answer ? parseReport(SUBJECTS[subject], answer.json) : undefined;
+      // A peer may have no such report, or one of another form.
+      const report = "json" in answer ? SUBJECTS[subject].safeParse(tryParseJson(answer.json)).data : undefined;
       if (report !== undefined) reports.push(report as ReportOf<Of>);
       else missing.push({ node, why: "json" in answer ? "unable" : answer.missing, downMs: this.history.downMs(node) });
     }
@@ -123,14 +124,5 @@ export class Survey {
     const picked: object = Object.fromEntries(Object.entries(cluster).filter(([field]) => field in VITALS.shape));
     const nodes = cluster.nodes.filter(({ node, state }) => node === cluster.self || state === "down");
     return { ...(picked as Vitals), nodes, freeBytes: reports.roomBytes(), seconds: this.history.last(secondsMax) };
-  }
-}
-
-/** Parses a peer's report. Returns undefined if the peer has no such report, or one of another form. */
-function parseReport(schema: ZodType, json: string): unknown {
-  try {
-    return schema.safeParse(JSON.parse(json)).data;
-  } catch {
-    return undefined;
   }
 }

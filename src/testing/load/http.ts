@@ -9,6 +9,8 @@
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { parseServerTiming } from "../../client/values.js";
+import { tryParseJson } from "../../util/exact-json.js";
+import { isObject } from "../../util/json-value.js";
 import { scanStart } from "./mix.js";
 import { keyName, type LoadPlan } from "./plan.js";
 import {
@@ -343,9 +345,6 @@ function errorCodeOf({ status, text }: HttpResponse): ErrorCode {
 
 /** The fields of a JSON object. There are none if the text is not JSON. */
 function fieldsIn(text: string): Readonly<Record<string, unknown>> {
-  try {
-    return JSON.parse(text) ?? {};
-  } catch {
-    return {};
-  }
+  const json = tryParseJson(text);
+  return isObject(json) ? json : {};
 }

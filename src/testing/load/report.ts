@@ -14,9 +14,6 @@ export const BUCKETS: number = 32 * BUCKETS_PER_DOUBLING;
 /** A percentile is reported only if at least so many samples lie above it. With fewer, it would be chance. */
 const SAMPLES_ABOVE_MIN = 10;
 
-/** The largest error of a reported duration, as a factor. */
-export const HISTOGRAM_ERROR: number = 2 ** (0.5 / BUCKETS_PER_DOUBLING);
-
 /** Index and count of each bucket that is not empty: a histogram in a message. */
 export type Counts = ReadonlyArray<readonly [bucket: number, count: number]>;
 

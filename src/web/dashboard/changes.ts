@@ -4,6 +4,7 @@
 import type { ChangeAnswer, ChangePageAnswer, ValueAnswer } from "#built/api/answers.js";
 import { h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { Command } from "../parts/controls.js";
+import { whileSeen } from "../parts/hooks.js";
 import { linkTo, Section } from "../parts/shell.js";
 import { counted, shellWord } from "../parts/words.js";
 import { ask, queryOf, Refusal } from "./api.js";
@@ -38,23 +39,12 @@ export function useChanges(bucket: string, key: string | undefined, hasFeed: boo
   const [last, setLast] = useState({ name, followed: BEGINNING });
   useEffect(() => {
     if (!hasFeed) return;
-    let controller = new AbortController();
     let followed = BEGINNING;
     const update = (change: (before: Followed) => Followed) => {
       followed = change(followed);
       setLast({ name, followed });
     };
-    const restart = () => {
-      controller.abort();
-      controller = new AbortController();
-      if (!document.hidden) void follow(bucket, key, controller.signal, update);
-    };
-    restart();
-    document.addEventListener("visibilitychange", restart);
-    return () => {
-      controller.abort();
-      document.removeEventListener("visibilitychange", restart);
-    };
+    return whileSeen((signal) => follow(bucket, key, signal, update));
   }, [name]);
   return last.name === name ? last.followed : BEGINNING;
 }

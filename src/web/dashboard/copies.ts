@@ -9,9 +9,9 @@ import { Choice } from "../parts/controls.js";
 import { useNarrow } from "../parts/hooks.js";
 import { Section } from "../parts/shell.js";
 import { needOf } from "../parts/trace.js";
-import { counted, grouped } from "../parts/words.js";
+import { counted, grouped, replicaCountsText } from "../parts/words.js";
 import { ask, useLoaded } from "./api.js";
-import { replicationText, whenLoaded } from "./texts.js";
+import { whenLoaded } from "./texts.js";
 
 type Owners = RingStatus["placements"][number]["owners"];
 type Tick = "there" | "picked" | "gone" | "lost";
@@ -38,7 +38,7 @@ export function Copies({
     everyMs: RETRY_MS,
   });
   const [chosen, setChosen] = useState<string | undefined>(undefined);
-  const names = ring.value?.placements.map(({ replication }) => replicationText(replication)) ?? [];
+  const names = ring.value?.placements.map(({ replication }) => replicaCountsText(replication)) ?? [];
   const index = names.includes(chosen ?? "") ? names.indexOf(chosen ?? "") : (cluster.defaults.placement ?? 0);
   const down = cluster.nodes.flatMap(({ node, state }) => (state === "down" ? node : []));
   const note = `${counted(cluster.partitions, "partition")}${names.length === 1 ? `, replication ${names[0]}` : ""}`;

@@ -5,6 +5,7 @@ import type { ClusterStatus } from "#built/api/reports/reports.js";
 import type { Overview, Second } from "#built/api/reports/survey-reports.js";
 import { useEffect, useState } from "../lib/preact.js";
 import { EventParser } from "../parts/events.js";
+import { whileSeen } from "../parts/hooks.js";
 import { ask, Refusal, refusalInAnswer, send } from "./api.js";
 
 export const SECONDS_SHOWN = 180;
@@ -31,7 +32,6 @@ export interface Connection {
 export function useConnection(round: number): Connection {
   const [connection, setConnection] = useState<Connection>({});
   useEffect(() => {
-    let controller = new AbortController();
     let live: Live | undefined;
     const onOverview = (overview: Overview, limit?: string) => {
       live = { overview, seconds: merged(live?.seconds, overview), ...(limit === undefined ? {} : { limit }) };
@@ -39,17 +39,7 @@ export function useConnection(round: number): Connection {
     };
     const onTrouble = (trouble: Refusal) => setConnection({ live, trouble });
     // A browser has only six connections to a node, for all its tabs.
-    const restart = () => {
-      controller.abort();
-      controller = new AbortController();
-      if (!document.hidden) void follow(controller.signal, onOverview, onTrouble);
-    };
-    restart();
-    document.addEventListener("visibilitychange", restart);
-    return () => {
-      controller.abort();
-      document.removeEventListener("visibilitychange", restart);
-    };
+    return whileSeen((signal) => follow(signal, onOverview, onTrouble));
   }, [round]);
   return connection;
 }

@@ -68,11 +68,3 @@ export function MissingNodes({ missing }: { readonly missing: readonly Missing[]
 export function ago(time: string, nowMs: number): VNode {
   return html`<time datetime=${time} title=${time}>${duration((nowMs - Date.parse(time)) / 1000)} ago</time>`;
 }
-
-/** `3`, or `dc1: 3, dc2: 2`. */
-export function replicationText(replication: unknown): string {
-  if (typeof replication !== "object" || replication === null) return String(replication);
-  return Object.entries(replication)
-    .map((entry) => entry.join(": "))
-    .join(", ");
-}

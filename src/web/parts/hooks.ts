@@ -41,3 +41,19 @@ export function useWidth(): readonly [ref: { current: HTMLElement | null }, widt
   }, []);
   return [ref, widthPx];
 }
+
+/** Calls `begin` each time the tab comes into sight, and aborts its signal when the tab is hidden. Returns how to end that. */
+export function whileSeen(begin: (signal: AbortSignal) => unknown): () => void {
+  let controller = new AbortController();
+  const restart = () => {
+    controller.abort();
+    controller = new AbortController();
+    if (!document.hidden) begin(controller.signal);
+  };
+  restart();
+  document.addEventListener("visibilitychange", restart);
+  return () => {
+    controller.abort();
+    document.removeEventListener("visibilitychange", restart);
+  };
+}

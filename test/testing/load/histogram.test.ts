@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { HISTOGRAM_ERROR, Histogram, merged } from "../../../src/testing/load/report.js";
+import { Histogram, merged, middleMs } from "../../../src/testing/load/report.js";
+
+/** The largest error of a reported duration, as a factor: half the width of a bucket. */
+const HISTOGRAM_ERROR = Math.sqrt(middleMs(1) / middleMs(0));
 
 const durations = fc.array(fc.double({ min: 0.001, max: 100_000, noNaN: true }), { minLength: 11, maxLength: 500 });
 

@@ -7,8 +7,8 @@
  */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { isObject } from "../../../server/dynamodb/values/check.js";
 import { tryParseJson } from "../../../util/exact-json.js";
+import { isObject } from "../../../util/json-value.js";
 import { type CommandFailure, usage } from "../../exit.js";
 import { checkFile, STDIN } from "../source.js";
 

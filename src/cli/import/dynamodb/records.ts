@@ -3,9 +3,10 @@
  */
 import { isUtf8 } from "node:buffer";
 import { DynamoError } from "../../../server/dynamodb/errors.js";
-import { checkedItem, isObject } from "../../../server/dynamodb/values/check.js";
+import { checkedItem } from "../../../server/dynamodb/values/check.js";
 import type { Item } from "../../../server/dynamodb/values/value.js";
 import { tryParseJson } from "../../../util/exact-json.js";
+import { isObject } from "../../../util/json-value.js";
 import { usage } from "../../exit.js";
 import { InvalidRecord, isExportHeader, type Write, writeOfRow, writesOfLine } from "../../export/exported.js";
 import { csvRows, firstRows } from "../csv.js";

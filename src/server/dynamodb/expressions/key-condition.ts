@@ -2,7 +2,8 @@
  * Turns the key condition of a Query into a range of the keys of a table or an index.
  */
 import { type DynamoError, invalid, invalidParameter } from "../errors.js";
-import type { AttributeValue, ScalarType } from "../values/value.js";
+import type { KeyAttribute } from "../tables/table.js";
+import type { AttributeValue } from "../values/value.js";
 import type { Condition, Test } from "./tree.js";
 
 type OneBound = "=" | "<" | "<=" | ">" | ">=" | "begins_with";
@@ -15,11 +16,6 @@ export interface KeyRange {
   readonly partition: AttributeValue[];
   /** The conditions on the first sort attributes, in their order. All but the last are equalities. */
   readonly sort: SortCondition[];
-}
-
-interface KeyAttribute {
-  readonly name: string;
-  readonly type: ScalarType;
 }
 
 /** What each comparator becomes when its operands change places. */

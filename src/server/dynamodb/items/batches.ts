@@ -3,6 +3,7 @@
  * returned as unprocessed, unless all have failed.
  */
 import type { ReadOutcome } from "../../../core/coordinator/coordinator.js";
+import { isObject } from "../../../util/json-value.js";
 import { DynamoError, excerpt, invalid } from "../errors.js";
 import { GET_MEMBERS } from "../expressions/parameters.js";
 import { type Projection, project } from "../expressions/projection.js";
@@ -11,7 +12,6 @@ import type { Call, Input, Output } from "../operation.js";
 import { attributes, flag, list, map, required, structure, type TypeOf, validateInSlices } from "../shapes.js";
 import { tableName } from "../tables/names.js";
 import type { Table } from "../tables/table.js";
-import { isObject } from "../values/check.js";
 import type { Item } from "../values/value.js";
 import { Action, collectionMetricsOf } from "./actions.js";
 import { capacityFor, sizeOf } from "./capacity.js";

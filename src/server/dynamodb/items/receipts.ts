@@ -4,9 +4,9 @@
  */
 
 import { createHash } from "node:crypto";
+import { isObject } from "../../../util/json-value.js";
 import { DynamoError } from "../errors.js";
 import type { Call } from "../operation.js";
-import { isObject } from "../values/check.js";
 import { putOf, unedited } from "./actions.js";
 import type { Edit, ItemChange } from "./changes.js";
 import { addressIn } from "./keys.js";

@@ -1,6 +1,8 @@
 /**
  * The shapes of the requests about tables.
  */
+
+import { isObject } from "../../../util/json-value.js";
 import {
   checkedBy,
   flag,
@@ -14,7 +16,6 @@ import {
   text,
 } from "../shapes.js";
 import { unsupportedParameter } from "../unsupported.js";
-import { isObject } from "../values/check.js";
 import { indexName, plainName, tableName } from "./names.js";
 
 const TableName = required(tableName);

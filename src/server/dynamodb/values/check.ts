@@ -1,6 +1,8 @@
 /**
  * Checks the attribute values of a request, and gives their numbers and binaries the normal spelling.
  */
+
+import { isObject } from "../../../util/json-value.js";
 import { type DynamoError, excerpt, invalid, invalidParameter, malformed } from "../errors.js";
 import { normalNumber } from "./number.js";
 import { ITEM_BYTES_MAX } from "./size.js";
@@ -11,10 +13,6 @@ export const LEVELS_MAX = 32;
 const NAME_BYTES_MAX = 65_535;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 const ONE_TYPE = "must contain exactly one of the supported datatypes";
-
-export function isObject(json: unknown): json is Record<string, unknown> {
-  return typeof json === "object" && json !== null && !Array.isArray(json);
-}
 
 /** How many more elements an item can have at most. Checking all those of a far too large one would take seconds. */
 class Room {

@@ -11,6 +11,8 @@ import { CHANGEABLE, changeableOf, settingText } from "../../../core/config/buck
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import { indexesFault, indexFault } from "../../../core/config/index-definition.js";
 import { replicationText } from "../../../core/ring/ring.js";
+import { tryParseJson } from "../../../util/exact-json.js";
+import { isObject } from "../../../util/json-value.js";
 import { declarationOf } from "../../cluster-file/bucket-declaration.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
 import { featuresIn, laterRefusal } from "../../layout/altering.js";
@@ -28,7 +30,8 @@ const CHECK_INDEXES: Parameter<Indexes> = {
     "The indexes that the caller will create next, as a JSON object of names and their fields. The bucket is refused if one of them would be.",
   schema: { type: "string", examples: ['{"byEmail":"email","byCustomer":"customer.id,-createdAt"}'] },
   parse([text = "{}"]) {
-    const entries = entriesOfJson(text);
+    const json = tryParseJson(text);
+    const entries = isObject(json) ? Object.entries(json) : undefined;
     if (entries?.every(([, fields]) => typeof fields === "string") !== true) {
       return badRequest('checkIndexes takes names and fields as JSON, such as {"byEmail":"email"}');
     }
@@ -121,15 +124,6 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
     },
   }),
 ];
-
-function entriesOfJson(text: string): [name: string, value: unknown][] | undefined {
-  try {
-    const json: unknown = JSON.parse(text);
-    return typeof json === "object" && json !== null && !Array.isArray(json) ? Object.entries(json) : undefined;
-  } catch {
-    return undefined;
-  }
-}
 
 /** Why a bucket with these settings would not get the feed and the indexes that follow its creation. */
 function featuresRefusal(
