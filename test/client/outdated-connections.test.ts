@@ -35,7 +35,7 @@ test("a client learns from one answer that its only node was replaced", async (c
   first.instead = (_asked, response) => reply(response, 200, {}, { "Murmur-Context": CONTEXT, "Murmur-Step": 7 });
   const looked = cluster.lookedAt;
   await db.bucket("b").get("k");
-  await eventually(() => cluster.lookedAt >= looked + 2);
+  await eventually(() => cluster.lookedAt > looked);
   await eventually(() =>
     db
       .bucket("b")

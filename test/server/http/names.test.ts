@@ -152,6 +152,7 @@ test("parameters reach the store", async () => {
     hedge,
     isInParts: undefined,
     lateNode: undefined,
+    seen: undefined,
     checkedAtStep: 1,
   });
   const expiries: [path: string, expiresAtMs: number | undefined][] = [
@@ -192,12 +193,12 @@ test("an unknown or wrong parameter is refused by name", async () => {
     [
       "GET",
       "w=ONE",
-      /unknown parameter "w": a read takes r, timeout, readRepair, merge, hedge, sort, has, size, field; did you mean r\?/,
+      /unknown parameter "w": a read takes r, timeout, readRepair, merge, hedge, sort, has, size, field, seen; did you mean r\?/,
     ],
     [
       "PUT",
       "r=ONE",
-      /unknown parameter "r": a put takes w, timeout, ttl, stamp, repeated, fence, sort; did you mean w\?/,
+      /unknown parameter "r": a put takes w, timeout, ttl, stamp, repeated, fence, sort, seen; did you mean w\?/,
     ],
     ["DELETE", "ttl=1s", /unknown parameter "ttl": a delete takes w, timeout, stamp, repeated, fence, sort/],
     ["PUT", "repeated=1s", /needs Murmur-Began/],
