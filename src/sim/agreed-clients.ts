@@ -2,17 +2,19 @@
  * The clients of the agreed bucket (agreed/): compare-and-set on one cell, and in some runs transactions and values
  * that expire. They go on until the faults end.
  */
+
 import type { NodeId } from "../core/ports.js";
 import { isPageRow } from "../core/replica/page-rows.js";
 import { ALL_ROWS, keyOfRow, sortOfRow } from "../core/replica/rows.js";
-import { between, pick } from "../util/seeded-random.js";
+import { pick } from "../util/seeded-random.js";
 import { APPEND_PROBES, Appends } from "./agreed/appends.js";
 import { LEDGER_PROBES } from "./agreed/ledger.js";
 import { LEFTOVER_PROBES, leftoversOf } from "./agreed/leftovers.js";
-import { type AgreedHost, type AgreedLoad, requestFor } from "./agreed/load.js";
+import { type AgreedLoad, requestFor } from "./agreed/load.js";
 import { Reservations } from "./agreed/reservations.js";
 import { SEAT_PROBES } from "./agreed/seat.js";
 import { TRANSFER_PROBES, Transfers } from "./agreed/transfers.js";
+import { type ClientHost, keepBeginning } from "./client-host.js";
 import { areEqual, SIM_ROWS_MAX } from "./invariants.js";
 import type { Shape } from "./script/script.js";
 import { collectsWithinSeconds } from "./script/short-limits.js";
@@ -28,18 +30,17 @@ export const AGREED_PROBES: readonly string[] = [
 const APPEND_GAPS_MS = [40, 150, 600];
 
 export class AgreedClients {
-  private readonly host: AgreedHost;
+  private readonly host: ClientHost;
   private readonly appends: Appends;
   /** Each load, with the mean time between two of its clients. */
   private readonly gapsMs = new Map<AgreedLoad, number>();
-  private isStopped = false;
 
   constructor(
-    host: AgreedHost,
+    host: ClientHost,
     private readonly shape: Shape,
   ) {
     const { transfers, reservations } = shape;
-    this.host = { ...host, serves: (node) => !this.isStopped && host.serves(node) };
+    this.host = { ...host, serves: (node) => !host.isStopped() && host.serves(node) };
     this.appends = new Appends(this.host);
     this.gapsMs.set(this.appends, pick(host.random, APPEND_GAPS_MS));
     if (transfers) this.gapsMs.set(new Transfers(this.host, transfers.keys), transfers.gapMs);
@@ -51,11 +52,8 @@ export class AgreedClients {
   }
 
   start(): void {
-    for (const [load, gapMs] of this.gapsMs) this.tick(load, gapMs);
-  }
-
-  stop(): void {
-    this.isStopped = true;
+    for (const [load, gapMs] of this.gapsMs)
+      keepBeginning(this.host, gapMs, (node) => this.host.serves(node) && load.begin(node));
   }
 
   /**
@@ -97,14 +95,5 @@ export class AgreedClients {
 
   private get reader(): NodeId {
     return this.host.cluster.members[0] as NodeId;
-  }
-
-  /** Begins a client, and the next one a little later. */
-  private tick(load: AgreedLoad, gapMs: number): void {
-    const { cluster, random } = this.host;
-    if (this.isStopped) return;
-    cluster.clock.after(between(random, 0, Math.ceil(2 * gapMs)), () => this.tick(load, gapMs));
-    const node = pick(random, cluster.ids);
-    if (this.host.serves(node)) load.begin(node);
   }
 }

@@ -151,7 +151,8 @@ export class SimDisk {
   }
 
   read(mapKey: string): Row | undefined {
-    const row = this.readable(mapKey);
+    this.failIfDamaged(mapKey);
+    const row = this.rows.get(mapKey);
     if (row !== undefined) this.mayFail();
     return row;
   }
@@ -202,11 +203,6 @@ export class SimDisk {
   private put(mapKey: string, row: Row | undefined): void {
     if (row === undefined) this.rows.delete(mapKey);
     else this.rows.set(mapKey, row);
-  }
-
-  private readable(mapKey: string): Row | undefined {
-    this.failIfDamaged(mapKey);
-    return this.rows.get(mapKey);
   }
 
   private failIfDamaged(mapKey: string): void {
@@ -307,14 +303,7 @@ class OrderedRows {
 
   /** Binary search: the run that has the key, or where it belongs; the last one that does not begin after it. */
   private runOf(mapKey: string): number {
-    let low = 0;
-    let high = this.runs.length;
-    while (high - low > 1) {
-      const middle = (low + high) >>> 1;
-      if (((this.runs[middle] as Entry[])[0] as Entry).mapKey <= mapKey) low = middle;
-      else high = middle;
-    }
-    return low;
+    return Math.max(0, countBefore(this.runs, (run) => (run[0]?.mapKey ?? "") <= mapKey) - 1);
   }
 }
 

@@ -2,6 +2,7 @@
  * An operator who drops two buckets again and again, and their clients. The cluster file declares one of them, and the
  * other is created anew with any type. Transactions write a key there together with a pair of keys in a third bucket.
  */
+
 import type { ClusterState, Command } from "../core/cluster-log/state.js";
 import type { BucketConfig } from "../core/config/cluster.js";
 import type { ReadRequest, WriteOutcome } from "../core/coordinator/coordinator.js";
@@ -11,12 +12,14 @@ import type { NodeId } from "../core/ports.js";
 import { ALL_ROWS, bucketOfRow } from "../core/replica/rows.js";
 import { isDropped } from "../core/ring/generations.js";
 import { utf8 } from "../util/bytes.js";
-import { between, happens, pick } from "../util/seeded-random.js";
-import { type AgreedHost, DEADLINE_MS, failureText, putOf, requestFor, textIn } from "./agreed/load.js";
+import { happens, pick } from "../util/seeded-random.js";
+import { DEADLINE_MS, putOf, requestFor, textIn } from "./agreed/load.js";
 import { DROP_BUCKETS } from "./cells.js";
 import type { Check } from "./checkers/checks.js";
+import type { ClientHost } from "./client-host.js";
 import { SIM_ROWS_MAX } from "./invariants.js";
 import type { Shape } from "./script/script.js";
+import { failureText } from "./trace.js";
 
 const [CREATED, DECLARED, PAIRS] = DROP_BUCKETS;
 const KEYS = ["a", "b", "c", "d", "e", "f"];
@@ -40,19 +43,15 @@ export class DropClients {
   private readonly acknowledged: (Target & { readonly timeUs: number })[] = [];
   private readonly refused = new Set<string>();
   private transactions = 0;
-  private isStopped = false;
 
   constructor(
-    private readonly host: AgreedHost,
+    private readonly host: ClientHost,
     private readonly shape: Shape,
   ) {}
 
-  /** Begins a request or an order, and the next one a little later. */
-  tick(gapMs: number): void {
-    const { cluster, random } = this.host;
-    if (this.isStopped) return;
-    cluster.clock.after(between(random, 0, Math.ceil(2 * gapMs)), () => this.tick(gapMs));
-    const node = pick(random, cluster.ids);
+  /** Begins a request or an order. */
+  act(node: NodeId): void {
+    const { random } = this.host;
     if (!this.host.serves(node)) return;
     const bucket = pick(random, [CREATED, DECLARED]);
     const target = this.targetAt(node, bucket, pick(random, KEYS));
@@ -60,10 +59,6 @@ export class DropClients {
     else if (happens(random, 0.3)) this.read(node, target);
     else if (target.isAgreed && happens(random, 0.6)) this.transact(node, target);
     else this.write(node, target);
-  }
-
-  stop(): void {
-    this.isStopped = true;
   }
 
   /** What is left of a dropped bucket, or which pair cannot be read; undefined if all is over. */

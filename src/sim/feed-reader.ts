@@ -4,24 +4,15 @@
  * has expired, it reads all keys again.
  */
 
-import type { Hedge } from "../core/config/cluster.js";
 import type { ChangesOutcome, ChangesPage } from "../core/feed/feed-api.js";
 import { cursorIn } from "../core/feed/feed-cursor.js";
 import type { NodeId } from "../core/ports.js";
 import { NO_BYTES, utf8 } from "../util/bytes.js";
-import { between, happens, pick, type Random, shuffled } from "../util/seeded-random.js";
+import { between, happens, pick, shuffled } from "../util/seeded-random.js";
 import { isOfDroppedBucket, mayExpire } from "./checkers/feed-expiry.js";
-import { type Cell, FeedMirror, type MirrorHost } from "./checkers/feed-mirror.js";
+import { type Cell, FeedMirror } from "./checkers/feed-mirror.js";
+import type { ClientHost } from "./client-host.js";
 import type { FeedReading, Script } from "./script/script.js";
-
-interface FeedReaderHost extends MirrorHost {
-  readonly random: Random;
-  readonly hedge: Hedge;
-  /** Probes that no metric counts. */
-  readonly noted: Set<string>;
-  serves(node: NodeId): boolean;
-  say(line: string): void;
-}
 
 export const CURSOR_EXPIRED = "the cursor of a feed expired";
 export const CLEAR_DELIVERED = "a feed delivered a clear";
@@ -35,7 +26,7 @@ const LISTED_MAX = 50;
 const READERS_MAX = 3;
 
 /** Starts the readers of a run, for some of its buckets. */
-export function startFeedReaders(host: FeedReaderHost, script: Script): FeedReader[] {
+export function startFeedReaders(host: ClientHost, script: Script): FeedReader[] {
   const { feeds } = script.shape;
   if (feeds === undefined) return [];
   const buckets = [...host.cluster.config.buckets].flatMap(([name, { feed }]) => (feed ? name : []));
@@ -59,7 +50,7 @@ export class FeedReader {
   private lastUnawareMs = 0;
 
   constructor(
-    private readonly host: FeedReaderHost,
+    private readonly host: ClientHost,
     private readonly bucket: string,
     private readonly habits: FeedReading,
   ) {

@@ -11,16 +11,13 @@ import type { FindRequest, FoundItem } from "../core/indexes/find.js";
 import type { NodeId } from "../core/ports.js";
 import { firstTopology, type Topology } from "../core/ring/topology.js";
 import { textOf, utf8 } from "../util/bytes.js";
-import { below, between, happens, pick, type Random } from "../util/seeded-random.js";
+import { below, between, happens, pick } from "../util/seeded-random.js";
 import { keyOf } from "./cells.js";
-import type { Checks } from "./checkers/checks.js";
 import { wrongEntryAt } from "./checkers/index-entries.js";
 import { type IndexedKey, type Query, settledKeys, wrongItems } from "./checkers/index-queries.js";
-import type { Owners } from "./checkers/owners.js";
-import type { RunTime } from "./checkers/registers.js";
-import type { LossHistory } from "./loss-history.js";
+import { type ClientHost, keepBeginning } from "./client-host.js";
 import type { IndexedBucket } from "./script/script.js";
-import type { SimCluster } from "./sim-cluster.js";
+import { failureText } from "./trace.js";
 
 const BUCKET = "indexed";
 const INDEX = { bucket: BUCKET, name: "byN", fields: ["n"] };
@@ -50,20 +47,6 @@ export function indexedBuckets({ kind, createdAtMs }: IndexedBucket): Record<str
   return { [BUCKET]: { ...SETTINGS[kind], ...declared } };
 }
 
-interface IndexClientsHost {
-  readonly cluster: SimCluster;
-  readonly random: Random;
-  readonly owners: Owners;
-  readonly losses: LossHistory;
-  readonly hedge: Hedge;
-  readonly violations: string[];
-  readonly checks: Checks;
-  readonly clocks: RunTime;
-  serves(node: NodeId): boolean;
-  isAwake(node: NodeId): boolean;
-  say(line: string): void;
-}
-
 export class IndexClients {
   /** All keys so far. One whose write got no answer is never written again, and a new one takes its turn. */
   readonly keys: IndexedKey[] = [];
@@ -71,10 +54,9 @@ export class IndexClients {
   private readonly writing = new Map<IndexedKey, NodeId>();
   private topology: Topology;
   private begun = 0;
-  private isStopped = false;
 
   constructor(
-    private readonly host: IndexClientsHost,
+    private readonly host: ClientHost,
     private readonly bucket: IndexedBucket,
   ) {
     this.topology = withDeclaredFeatures(firstTopology(host.cluster.layout), host.cluster.config);
@@ -89,16 +71,12 @@ export class IndexClients {
   start(): void {
     const { cluster, random } = this.host;
     const { createdAtMs } = this.bucket;
-    this.tick();
+    keepBeginning(this.host, this.bucket.gapMs, (node) => this.act(node));
     if (createdAtMs === undefined) return;
     const create: FeatureChange = { kind: "create-index", ...INDEX };
     cluster.clock.after(createdAtMs, () => this.alter([create]));
     const anew: FeatureChange[] = [{ kind: "drop-index", ...INDEX }, create];
     if (happens(random, 0.3)) cluster.clock.after(2 * createdAtMs + 1, () => this.alter(anew));
-  }
-
-  stop(): void {
-    this.isStopped = true;
   }
 
   /** A process died, with all requests that it had. */
@@ -126,7 +104,7 @@ export class IndexClients {
       cluster.members[0] as NodeId,
       requestOf(query, "ALL", hedge, this.keys.length * TERMS),
     );
-    if (!outcome.ok) return `last query: ${outcome.failure.kind}: ${outcome.failure.detail}`;
+    if (!outcome.ok) return failureText("last query", outcome);
     if (outcome.next === undefined) this.check("last query", query, outcome.items);
     return undefined;
   }
@@ -145,11 +123,8 @@ export class IndexClients {
     key.isUnknown = found === undefined;
   }
 
-  private tick(): void {
-    const { cluster, random } = this.host;
-    if (this.isStopped) return;
-    cluster.clock.after(between(random, 0, Math.ceil(2 * this.bucket.gapMs)), () => this.tick());
-    const node = pick(random, cluster.ids);
+  private act(node: NodeId): void {
+    const { random } = this.host;
     if (!this.host.serves(node)) return;
     const key = pick(
       random,
@@ -249,7 +224,7 @@ export class IndexClients {
     const request = requestOf(query, level, hedge, pick(random, [1, 2, 5, 100]));
     const items: FoundItem[] = [];
     const page = (at: NodeId, after: Uint8Array | undefined, tries: number): void => {
-      if (this.isStopped || !this.host.serves(at)) return;
+      if (this.host.isStopped() || !this.host.serves(at)) return;
       cluster.member(at).find({ ...request, after }, (outcome) => {
         // A position means the same to all nodes, but a local level does not.
         const next = level === "LOCAL_QUORUM" ? at : pick(random, cluster.ids);

@@ -2,6 +2,7 @@
  * Sessions that share a few keys, at low levels and through all nodes. Each keeps what it has seen as the real client
  * does, and often passes that through a token. One has room for only two keys.
  */
+
 import { SeenKeys } from "../client/sessions/seen-keys.js";
 import type { BucketConfig } from "../core/config/cluster.js";
 import type { Level } from "../core/config/limits.js";
@@ -12,11 +13,10 @@ import type { View } from "../core/crdt/lattice.js";
 import { ALL_OWNERS, parseSeen, type Seen, seenText } from "../core/crdt/seen.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
-import { between, happens, pick } from "../util/seeded-random.js";
-import { type AgreedHost, failureText, putOf, requestFor } from "./agreed/load.js";
+import { happens, pick } from "../util/seeded-random.js";
+import { putOf, requestFor } from "./agreed/load.js";
 import { keyOf } from "./cells.js";
 import type { Check } from "./checkers/checks.js";
-import type { Losses } from "./checkers/owners.js";
 import {
   joinKnowledge,
   type Knowledge,
@@ -25,7 +25,8 @@ import {
   shownBy,
   whyStale,
 } from "./checkers/sessions.js";
-import type { Script } from "./script/script.js";
+import type { ClientHost } from "./client-host.js";
+import { failureText } from "./trace.js";
 
 export const SESSION_BUCKETS: Readonly<Record<string, Partial<BucketConfig>>> = {
   "session-registers": {},
@@ -86,13 +87,8 @@ export class SessionClients {
   /** The items that some session has tried to remove. */
   private readonly removed = new Set<string>();
   private calls = 0;
-  private isStopped = false;
 
-  constructor(
-    private readonly host: AgreedHost,
-    private readonly script: Script,
-    private readonly losses: Losses,
-  ) {
+  constructor(private readonly host: ClientHost) {
     this.keys = [...new Set([0, 1, 2, 3].map(() => pick(host.random, KEYS)))];
     this.sessions = KEYS_KEPT.map((keysMax, index) => {
       const seenKeys = this.seenKeysOf("", keysMax);
@@ -100,21 +96,15 @@ export class SessionClients {
     });
   }
 
-  /** Begins a call, and the next one a little later. */
-  tick(gapMs: number): void {
+  /** Begins a call of any session. */
+  act(node: NodeId): void {
     const { cluster, random } = this.host;
-    if (this.isStopped) return;
-    cluster.clock.after(between(random, 0, Math.ceil(2 * gapMs)), () => this.tick(gapMs));
-    const [node, session, key] = [pick(random, cluster.ids), pick(random, this.sessions), pick(random, this.keys)];
+    const [session, key] = [pick(random, this.sessions), pick(random, this.keys)];
     if (!this.host.serves(node)) return;
     if (happens(random, 0.2)) session.seenKeys = this.seenKeysOf(session.seenKeys.token(), session.keysMax);
     const call = this.begin(session, key, node, pick(random, LEVELS));
     if (happens(random, 0.4)) this.write(session, key, node, call);
     else cluster.member(node).read(call.request, (outcome) => this.onRead(session, key, call, outcome));
-  }
-
-  stop(): void {
-    this.isStopped = true;
   }
 
   /** Lets each session read each key. The first reads from all replicas, which also finds damaged copies. */
@@ -123,7 +113,7 @@ export class SessionClients {
     let failure: string | undefined;
     for (const [index, session] of this.sessions.entries()) {
       for (const key of this.keys) {
-        const node = cluster.members[index % cluster.members.length] as NodeId;
+        const node = cluster.memberFor(index);
         const call = this.begin(session, key, node, index === 0 ? "ALL" : "ONE");
         const outcome = cluster.read(node, { ...call.request, deadlineMs: LAST_DEADLINE_MS });
         this.onRead(session, key, call, outcome);
@@ -138,7 +128,7 @@ export class SessionClients {
   }
 
   private begin(session: Session, key: Key, node: NodeId, level: Level): Call {
-    const { checks, violations, say } = this.host;
+    const { checks, violations, losses, hedge, say } = this.host;
     const { seenKeys, knowledge } = session;
     const { bucket, sort, number } = key;
     const inSession = seenKeys.begin({ bucket, key: String(number) });
@@ -146,7 +136,7 @@ export class SessionClients {
     const name = `call ${++this.calls} of ${session.name} on ${bucket} ${number} at ${node} ${level}`;
     const onAnswer: Call["onAnswer"] = (check, answer, whyWrong, learnt) => {
       say(`${name}: ${check}${answer.isReset ? ", reset" : ""}`);
-      const isLost = this.losses.hasLostCopy(number, 0);
+      const isLost = losses.hasLostCopy(number, 0);
       const mayBeCollected = key.isDeleted && (answer.isReset === true || seen === ALL_OWNERS);
       if (checks.count(check, isLost || mayBeCollected) && whyWrong !== undefined)
         violations.push(`${name}: ${whyWrong}`);
@@ -157,7 +147,6 @@ export class SessionClients {
       inSession.onAnswered(seenText(answer.seen ?? ALL_OWNERS));
       knowledge.set(key, joinKnowledge(mayBeCollected ? NO_KNOWLEDGE : (knowledge.get(key) ?? NO_KNOWLEDGE), learnt));
     };
-    const hedge = { after: this.script.hedge, budgetPercent: 10 };
     const request = { ...requestFor(""), bucket, key: keyOf(number), sort, level, hedge, seen };
     return { name, request, before: knowledge.get(key) ?? NO_KNOWLEDGE, onAnswer };
   }

@@ -187,6 +187,12 @@ export class SimCluster {
     return this.ids.filter((node) => members.some(({ id }) => id === node));
   }
 
+  /** Spreads numbers, such as those of keys, over the members. */
+  memberFor(number: number): NodeId {
+    const { members } = this;
+    return members[number % members.length] as NodeId;
+  }
+
   /** kill -9: writes that were not durable are lost. The group that is being written is lost, kept, or torn. */
   crash(id: NodeId, tail: Tail = "lost"): void {
     const running = this.runningOf(id);

@@ -10,7 +10,6 @@ import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import { ROWS_BEFORE_FEED } from "../core/feed/journals.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
-import type { AgreedHost } from "./agreed/load.js";
 import { AgreedClients } from "./agreed-clients.js";
 import { AGREED_BUCKET, addressOf, BUCKET, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
 import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
@@ -21,6 +20,7 @@ import { missingEntry, unlistedKey } from "./checkers/listings.js";
 import { Owners } from "./checkers/owners.js";
 import { Checker } from "./checkers/registers.js";
 import { RowChecker } from "./checkers/row-checker.js";
+import { type ClientHost, keepBeginning } from "./client-host.js";
 import { DropClients, dropBuckets } from "./drop-clients.js";
 import { Faults } from "./faults.js";
 import { type FeedReader, startFeedReaders } from "./feed-reader.js";
@@ -41,18 +41,11 @@ import { probesOf } from "./probes.js";
 import { SimRandom } from "./random.js";
 import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
-import {
-  type Fault,
-  faultText,
-  type IndexedBucket,
-  type Script,
-  type ScriptStep,
-  UPDATED_TYPES,
-} from "./script/script.js";
+import { type Fault, faultText, type Script, type ScriptStep, UPDATED_TYPES } from "./script/script.js";
 import { collectsWithinSeconds, forgetMsMax } from "./script/short-limits.js";
 import { SESSION_BUCKETS, SessionClients } from "./session-clients.js";
 import { datacentersOf, SimCluster, type SimClusterOptions } from "./sim-cluster.js";
-import { Trace } from "./trace.js";
+import { failureText, Trace } from "./trace.js";
 import { type Tally, Workload } from "./workload.js";
 
 /** The result of a run; it depends on nothing but the seed. */
@@ -120,6 +113,7 @@ class Simulation {
   private dropClients: DropClients | undefined;
   private sessionClients: SessionClients | undefined;
   private feedReaders: readonly FeedReader[] = [];
+  private areClientsStopped = false;
   /** Virtual time that the final checks took; it does not count as time that the cluster needed. */
   private checkingMs = 0;
 
@@ -162,19 +156,13 @@ class Simulation {
     this.rows = new RowChecker(script, this.checker, models.counter, this.noted);
     this.modelledKeys = new ModelledKeys(script, this.cluster, this.owners, models, LAST_DEADLINE_MS);
     this.workload = new Workload({
-      cluster: this.cluster,
+      ...this.hostFor("workload"),
       checker: this.checker,
       rows: this.rows,
       clears: new ClearChecker(this.cluster, this.checker, clocks, losses),
-      owners,
-      losses,
       models,
-      noted,
-      hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
-      serves: (node) => this.serves(node),
       judgeAt: (node) => this.judgeAt(node),
       totalPausedMs: (node) => this.faults.totalPausedMs(node),
-      say: (line) => this.say(line),
     });
   }
 
@@ -206,11 +194,7 @@ class Simulation {
     const { cluster, script } = this;
     cluster.startAll(START_MS + ROUND_TRIPS_TO_START * 2 * script.shape.distanceMs);
     if (script.shape.spares !== undefined) this.beginLayoutChanges();
-    if (script.shape.hasAgreedCell === true) this.beginAgreedClients();
-    if (script.shape.indexed !== undefined) this.beginIndexClients(script.shape.indexed);
-    this.beginFeedReaders();
-    if (script.shape.dropGapMs !== undefined) this.beginDropClients(script.shape.dropGapMs);
-    if (script.shape.sessionGapMs !== undefined) this.beginSessionClients(script.shape.sessionGapMs);
+    this.beginClients();
     const fromMs = cluster.clock.nowMs();
     for (const [index, step] of script.steps.entries()) {
       // Nothing runs between the steps of one moment, so that their requests arrive together.
@@ -226,23 +210,6 @@ class Simulation {
     return undefined;
   }
 
-  private beginFeedReaders(): void {
-    const { cluster, script, noted } = this;
-    const host = {
-      cluster,
-      noted,
-      random: new SimRandom(`${script.seed}/feeds`),
-      hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
-      violations: this.checker.violations,
-      checks: this.checker.checks,
-      clocks: this.faults.clocks,
-      losses: this.faults.losses,
-      serves: (node: NodeId) => this.serves(node),
-      say: (line: string) => this.say(line),
-    };
-    this.feedReaders = startFeedReaders(host, script);
-  }
-
   private beginLayoutChanges(): void {
     const { cluster, script } = this;
     this.operator = new Operator(cluster, script, this.faults);
@@ -250,52 +217,43 @@ class Simulation {
       this.ambush = new LeaderAmbush(cluster, (fault, drawnFor) => this.inject(fault, drawnFor));
   }
 
-  private beginAgreedClients(): void {
-    this.agreedClients = new AgreedClients(this.hostFor("agreed"), this.script.shape);
-    this.agreedClients.start();
+  private beginClients(): void {
+    const { shape } = this.script;
+    if (shape.hasAgreedCell === true) this.agreedClients = new AgreedClients(this.hostFor("agreed"), shape);
+    this.agreedClients?.start();
+    if (shape.indexed !== undefined) this.indexClients = new IndexClients(this.hostFor("indexed"), shape.indexed);
+    this.indexClients?.start();
+    this.feedReaders = startFeedReaders(this.hostFor("feeds"), this.script);
+    if (shape.dropGapMs !== undefined) {
+      const host = this.hostFor("drops");
+      this.dropClients = new DropClients(host, shape);
+      keepBeginning(host, shape.dropGapMs, (node) => this.dropClients?.act(node));
+    }
+    if (shape.sessionGapMs !== undefined) {
+      const host = this.hostFor("sessions");
+      this.sessionClients = new SessionClients(host);
+      keepBeginning(host, shape.sessionGapMs, (node) => this.sessionClients?.act(node));
+    }
   }
 
-  private beginDropClients(gapMs: number): void {
-    this.dropClients = new DropClients(this.hostFor("drops"), this.script.shape);
-    this.dropClients.tick(gapMs);
-  }
-
-  private beginSessionClients(gapMs: number): void {
-    this.sessionClients = new SessionClients(this.hostFor("sessions"), this.script, this.faults.losses);
-    this.sessionClients.tick(gapMs);
-  }
-
-  private hostFor(clients: string): AgreedHost {
-    const { cluster, script, noted } = this;
+  private hostFor(clients: string): ClientHost {
+    const { cluster, script, owners, noted, faults } = this;
     return {
       cluster,
+      owners,
       noted,
       random: new SimRandom(`${script.seed}/${clients}`),
-      violations: this.checker.violations,
-      checks: this.checker.checks,
-      clocksOffMs: (sinceMs: number) => this.faults.clocks.offMs(sinceMs),
-      serves: (node: NodeId) => this.serves(node),
-      say: (line: string) => this.say(line),
-    };
-  }
-
-  private beginIndexClients(bucket: IndexedBucket): void {
-    const { cluster, script, owners } = this;
-    const host = {
-      cluster,
-      owners,
-      losses: this.faults.losses,
-      random: new SimRandom(`${script.seed}/indexed`),
       hedge: { after: script.hedge, budgetPercent: HEDGE_BUDGET_PERCENT },
       violations: this.checker.violations,
       checks: this.checker.checks,
-      clocks: this.faults.clocks,
-      serves: (node: NodeId) => this.serves(node),
-      isAwake: (node: NodeId) => this.faults.isAwake(node),
-      say: (line: string) => this.say(line),
+      clocks: faults.clocks,
+      losses: faults.losses,
+      clocksOffMs: (sinceMs) => faults.clocks.offMs(sinceMs),
+      serves: (node) => this.serves(node),
+      isAwake: (node) => faults.isAwake(node),
+      isStopped: () => this.areClientsStopped,
+      say: (line) => this.say(line),
     };
-    this.indexClients = new IndexClients(host, bucket);
-    this.indexClients.start();
   }
 
   /** Whether clients may use a node, which they do only while it takes itself for a member. */
@@ -360,10 +318,7 @@ class Simulation {
     this.faults.heal();
     for (const node of this.cluster.ids) this.checker.checks.count("doubt", this.faults.harmed.has(node));
     for (const reader of this.feedReaders) reader.calmDown();
-    this.agreedClients?.stop();
-    this.indexClients?.stop();
-    this.dropClients?.stop();
-    this.sessionClients?.stop();
+    this.areClientsStopped = true;
     return this.converge();
   }
 
@@ -481,11 +436,11 @@ class Simulation {
     const options = { level: "ALL", deadlineMs: LAST_DEADLINE_MS, readRepair: true, hedge } as const;
     let failure: string | undefined;
     for (const key of this.keys) {
-      const node = this.nodeOf(key);
+      const node = this.cluster.memberFor(key);
       const opStart = this.checker.begin(key, `last read of key ${key} at ${node}`, "ALL");
       const outcome = this.cluster.read(node, { ...addressOf(key), ...options });
       if (outcome.ok) this.checker.onRead(opStart, outcome.view, true);
-      else failure ??= `${opStart.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
+      else failure ??= failureText(opStart.name, outcome);
     }
     this.indexClients?.readAll();
     failure = this.sessionClients?.readAll() ?? failure;
@@ -503,25 +458,20 @@ class Simulation {
   private writeAll(): string | undefined {
     const { cluster, checker } = this;
     for (const key of [...this.keys, NEW_KEY]) {
-      const node = this.nodeOf(key);
+      const node = this.cluster.memberFor(key);
       const opStart = checker.begin(key, `last write of key ${key} at ${node}`, "ALL");
       const value = `the last of ${key}`;
       checker.onAttempt(key, value, undefined);
       const op = { kind: "put", contentType: "text/plain", value: utf8(value), expiresAtMs: undefined } as const;
       const request = { ...addressOf(key), op, context: EMPTY_CONTEXT };
       const outcome = cluster.write(node, { ...request, level: "ALL", deadlineMs: LAST_DEADLINE_MS });
-      if (!outcome.ok) return `${opStart.name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
+      if (!outcome.ok) return failureText(opStart.name, outcome);
       checker.onWritten(opStart, value, outcome.context, EMPTY_CONTEXT);
       const aheadMs = highestTimeUs(outcome.context) / 1000 - cluster.clock.wallMs();
       if (key === NEW_KEY && aheadMs > cluster.config.limits.clockSkewMsMax)
         return `${opStart.name}: stamped ${Math.round(aheadMs)} ms ahead of the time`;
     }
     return this.modelledKeys.changeAll();
-  }
-
-  private nodeOf(key: number): NodeId {
-    const { members } = this.cluster;
-    return members[key % members.length] as NodeId;
   }
 
   private say(line: string): void {

@@ -4,7 +4,7 @@
  * Two runs of a seed must have the same hash. So running each seed twice finds everything that depends on more than
  * the seed.
  */
-import type { ReadOutcome, WriteOutcome } from "../core/coordinator/coordinator.js";
+import type { Failed, ReadOutcome, WriteOutcome } from "../core/coordinator/coordinator.js";
 import type { RangeOutcome } from "../core/coordinator/range.js";
 import { lastStampOf } from "../core/crdt/causal-context.js";
 import { SIM_EPOCH_MS } from "./clock.js";
@@ -47,4 +47,8 @@ export function okText(outcome: Extract<Outcome, { ok: true }>): string {
   const content = "view" in outcome ? outcome.view.contents[0] : undefined;
   const value = content === undefined ? "" : `, ${Buffer.from(content.value).toString()}`;
   return `ok, stamp ${stamp.timeUs / 1000 - SIM_EPOCH_MS} by ${stamp.actor.toString(16)}${value}`;
+}
+
+export function failureText(name: string, { failure }: Failed): string {
+  return `${name}: ${failure.kind}: ${failure.detail}`;
 }

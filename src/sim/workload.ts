@@ -3,7 +3,6 @@
  * Every answer goes to the checkers.
  */
 
-import type { Hedge } from "../core/config/cluster.js";
 import type { Limits } from "../core/config/limits.js";
 import type { Failure, WriteRequest } from "../core/coordinator/coordinator.js";
 import { changeIdOf } from "../core/coordinator/update.js";
@@ -16,13 +15,11 @@ import { utf8 } from "../util/bytes.js";
 import { addressOf } from "./cells.js";
 import type { ClearChecker } from "./checkers/clears.js";
 import type { ClientOperation, Model } from "./checkers/model.js";
-import type { Owners } from "./checkers/owners.js";
 import type { Checker, OperationStart } from "./checkers/registers.js";
 import { type PageAsked, type RowChecker, requestOf } from "./checkers/row-checker.js";
 import { ClientClocks } from "./client-clocks.js";
-import type { LossHistory } from "./loss-history.js";
+import type { ClientHost } from "./client-host.js";
 import type { Clearing, Operation, RangeReading, UpdatedType, UpdateRequest } from "./script/script.js";
-import type { SimCluster } from "./sim-cluster.js";
 import { type Outcome, okText } from "./trace.js";
 
 export interface Tally {
@@ -33,23 +30,15 @@ export interface Tally {
   refused: number;
 }
 
-interface WorkloadHost {
-  readonly cluster: SimCluster;
+interface WorkloadHost extends ClientHost {
   readonly checker: Checker;
   readonly rows: RowChecker;
   readonly clears: ClearChecker;
-  readonly owners: Owners;
-  readonly losses: LossHistory;
   readonly models: Readonly<Record<UpdatedType, Model>>;
-  /** Probes that no metric counts. */
-  readonly noted: Set<string>;
-  readonly hedge: Hedge;
-  serves(node: NodeId): boolean;
   /** The process that decides what has expired at a node; undefined if its clock has just gone far back. */
   judgeAt(node: NodeId): string | undefined;
   /** How long a node has been paused so far. */
   totalPausedMs(node: NodeId): number;
-  say(line: string): void;
 }
 
 /** An operation that is not answered yet. */

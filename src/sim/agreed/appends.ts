@@ -1,12 +1,15 @@
 /**
  * Clients of one agreed cell. Each reads it, and appends a number of its own on the condition that it is unchanged.
  */
+
 import type { Level } from "../../core/config/limits.js";
 import { EMPTY_CONTEXT } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { NodeId } from "../../core/ports.js";
+import type { ClientHost } from "../client-host.js";
+import { failureText } from "../trace.js";
 import { endOf, History } from "./history.js";
-import { type AgreedHost, type AgreedLoad, failureText, putOf, requestFor, textIn, unchangedSince } from "./load.js";
+import { type AgreedLoad, putOf, requestFor, textIn, unchangedSince } from "./load.js";
 
 export const APPEND_PROBES = {
   read: "an agreed change was read back",
@@ -20,7 +23,7 @@ export class Appends implements AgreedLoad {
   private readonly history: History;
   private begun = 0;
 
-  constructor(private readonly host: AgreedHost) {
+  constructor(private readonly host: ClientHost) {
     this.history = new History(host.violations);
   }
 

@@ -8,8 +8,8 @@
  * - A call does not commit if an account that it checks was known to have changed when it began.
  * - Of two calls that each check an account which the other writes, one has seen the other: there is no write skew.
  */
+import type { ClientHost } from "../client-host.js";
 import { History } from "./history.js";
-import type { AgreedHost } from "./load.js";
 
 export const LEDGER_PROBES = {
   sum: "the sum of all accounts was checked",
@@ -43,7 +43,7 @@ export class Ledger {
   private readonly calls: Call[] = [];
 
   constructor(
-    private readonly host: Pick<AgreedHost, "violations" | "checks" | "noted">,
+    private readonly host: Pick<ClientHost, "violations" | "checks" | "noted">,
     accounts: readonly string[],
   ) {
     this.accounts = new Map(accounts.map((key) => [key, new History(host.violations)]));

@@ -2,30 +2,14 @@
  * What the kinds of clients of the agreed bucket have in common.
  */
 import { DEFAULT_HEDGE } from "../../core/config/cluster.js";
-import type { Failed, ReadRequest } from "../../core/coordinator/coordinator.js";
+import type { ReadRequest } from "../../core/coordinator/coordinator.js";
 import { lastStampOf } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { Put } from "../../core/crdt/operation.js";
 import type { NodeId } from "../../core/ports.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
 import { textOf, utf8 } from "../../util/bytes.js";
-import type { Random } from "../../util/seeded-random.js";
 import { AGREED_BUCKET } from "../cells.js";
-import type { Checks } from "../checkers/checks.js";
-import type { SimCluster } from "../sim-cluster.js";
-
-export interface AgreedHost {
-  readonly cluster: SimCluster;
-  readonly random: Random;
-  readonly violations: string[];
-  readonly checks: Checks;
-  /** Probes that no metric counts. */
-  readonly noted: Set<string>;
-  /** How far any clock has been off since this true time. */
-  clocksOffMs(sinceMs: number): number;
-  serves(node: NodeId): boolean;
-  say(line: string): void;
-}
 
 /** One kind of clients, with keys of its own. */
 export interface AgreedLoad {
@@ -58,8 +42,4 @@ export function textIn({ contents: [content] }: View): string {
 export function unchangedSince(view: View): Condition {
   const version = view.contents.length === 0 ? undefined : lastStampOf(view.context);
   return version === undefined ? { kind: "absent" } : { kind: "versions", versions: [version] };
-}
-
-export function failureText(name: string, { failure }: Failed): string {
-  return `${name}: ${failure.kind}: ${failure.detail}`;
 }

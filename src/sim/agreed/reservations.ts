@@ -2,11 +2,14 @@
  * Clients of agreed values that expire, which seat.ts checks. They reserve a seat if it is free, read it, and renew
  * what they have read a while ago. A value's text is the time of its expiry, so the checks need not trust the store's.
  */
+
 import { EMPTY_CONTEXT, highestTimeUs } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { NodeId } from "../../core/ports.js";
 import { between, happens, pick } from "../../util/seeded-random.js";
-import { type AgreedHost, type AgreedLoad, failureText, putOf, requestFor, textIn, unchangedSince } from "./load.js";
+import type { ClientHost } from "../client-host.js";
+import { failureText } from "../trace.js";
+import { type AgreedLoad, putOf, requestFor, textIn, unchangedSince } from "./load.js";
 import { type Reservation, Seat } from "./seat.js";
 
 const TTL_MS_MAX = 2000;
@@ -22,7 +25,7 @@ export class Reservations implements AgreedLoad {
   private requests = 0;
 
   constructor(
-    private readonly host: AgreedHost,
+    private readonly host: ClientHost,
     seats: number,
   ) {
     const nowMs = () => host.cluster.clock.wallMs();

@@ -4,7 +4,7 @@
  * - A value that was seen expired stays so, whatever the clocks do.
  * - A value is gone no sooner than the fastest clock allows, and no later than the slowest one does.
  */
-import type { AgreedHost } from "./load.js";
+import type { ClientHost } from "../client-host.js";
 
 export const SEAT_PROBES = {
   held: "an agreed value was read before its expiry",
@@ -17,7 +17,7 @@ export interface Reservation {
   readonly expiresAtMs: number;
 }
 
-interface SeatHost extends Pick<AgreedHost, "violations" | "checks" | "noted" | "clocksOffMs"> {
+interface SeatHost extends Pick<ClientHost, "violations" | "checks" | "noted" | "clocksOffMs"> {
   /** The true time. */
   nowMs(): number;
 }

@@ -6,6 +6,7 @@
  * without any condition. Some transfers write a receipt, which nobody reads before the end, so only the nodes' upkeep
  * finds a lock that is left on it.
  */
+
 import type {
   ReadTogetherOutcome,
   TransactionCheck,
@@ -19,9 +20,11 @@ import { BODY_BYTES, ID_BYTES } from "../../core/crdt/operation.js";
 import type { NodeId } from "../../core/ports.js";
 import { utf8 } from "../../util/bytes.js";
 import { between, happens, pick, shuffled } from "../../util/seeded-random.js";
+import type { ClientHost } from "../client-host.js";
+import { failureText } from "../trace.js";
 import { endOf } from "./history.js";
 import { bookingText, Ledger } from "./ledger.js";
-import { type AgreedHost, type AgreedLoad, cellNamed, failureText, putOf, textIn, unchangedSince } from "./load.js";
+import { type AgreedLoad, cellNamed, putOf, textIn, unchangedSince } from "./load.js";
 
 export const TRANSFER_PROBES = {
   repeated: "a repeated transaction learned of its commit",
@@ -50,7 +53,7 @@ export class Transfers implements AgreedLoad {
   private reads = 0;
 
   constructor(
-    private readonly host: AgreedHost,
+    private readonly host: ClientHost,
     accounts: number,
   ) {
     this.accounts = Array.from({ length: accounts }, (_, index) => `account ${index + 1}`);

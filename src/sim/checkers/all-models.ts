@@ -2,11 +2,12 @@
  * The models of all updated types, and the final check of their keys: one client reads each key at ALL, compares it
  * with its model, and changes it once more.
  */
+
 import type { Hedge } from "../../core/config/cluster.js";
-import type { Failure } from "../../core/coordinator/coordinator.js";
 import { addressOf } from "../cells.js";
 import type { Script, UpdatedType, UpdateRequest } from "../script/script.js";
 import type { SimCluster } from "../sim-cluster.js";
+import { failureText } from "../trace.js";
 import { CounterModel } from "./counter-model.js";
 import { MapModel, PAIR } from "./map-model.js";
 import type { ClientOperation, Model, ModelWorld } from "./model.js";
@@ -56,9 +57,9 @@ export class ModelledKeys {
       const asked = this.operationOf(`last read of ${type} ${key}`, key);
       const onView = this.models[type].read(asked, true);
       const request = { ...addressOf(key, type), level: "ALL", deadlineMs: this.deadlineMs } as const;
-      const outcome = this.cluster.read(this.nodeOf(key), { ...request, hedge, readRepair: true });
+      const outcome = this.cluster.read(this.cluster.memberFor(key), { ...request, hedge, readRepair: true });
       if (outcome.ok) onView(outcome.view);
-      else failure ??= failureOf(asked, outcome.failure);
+      else failure ??= failureText(asked.name, outcome);
     }
     return failure;
   }
@@ -70,12 +71,12 @@ export class ModelledKeys {
       const attempt = this.models[type].change(asked, this.changeOf(key, type));
       const { op, context } = attempt;
       const request = { ...addressOf(key, type), op, context };
-      const outcome = this.cluster.write(this.nodeOf(key), {
+      const outcome = this.cluster.write(this.cluster.memberFor(key), {
         ...request,
         level: "ALL",
         deadlineMs: this.deadlineMs,
       });
-      if (!outcome.ok) return failureOf(asked, outcome.failure);
+      if (!outcome.ok) return failureText(asked.name, outcome);
       attempt.onAcknowledged(outcome.context, outcome.view);
     }
     return undefined;
@@ -91,15 +92,7 @@ export class ModelledKeys {
     const parts = this.owners.partsOf(key, "ALL", undefined);
     const firstParts = this.owners.partsOf(key, "QUORUM", undefined);
     const operationId = `${name} (${++this.asked})`;
-    return { name: `${operationId} at ${this.nodeOf(key)}`, operationId, key, client: LAST_CLIENT, parts, firstParts };
+    const node = this.cluster.memberFor(key);
+    return { name: `${operationId} at ${node}`, operationId, key, client: LAST_CLIENT, parts, firstParts };
   }
-
-  private nodeOf(key: number): string {
-    const { members } = this.cluster;
-    return members[key % members.length] as string;
-  }
-}
-
-function failureOf({ name }: ClientOperation, { kind, detail }: Failure): string {
-  return `${name}: ${kind}: ${detail}`;
 }

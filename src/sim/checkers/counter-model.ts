@@ -14,8 +14,17 @@
 import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { UpdateRequest } from "../script/script.js";
-import type { Acknowledgement, Attempt, ClientOperation, Model, ModelWorld } from "./model.js";
-import { expectedOf, jsonValueOf, mustSee, Ticks } from "./model.js";
+import {
+  type Acknowledgement,
+  type Attempt,
+  type ClientOperation,
+  expectedOf,
+  jsonValueOf,
+  type Model,
+  ModelByKey,
+  mustSee,
+  Ticks,
+} from "./model.js";
 import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
 
 interface Addition {
@@ -57,11 +66,8 @@ interface KeyModel {
 /** Probe: the delete must not remove an addition that was made at the same time. */
 export const BESIDE_DELETE = "a counter was deleted beside an addition";
 
-export class CounterModel implements Model {
-  private readonly keys = new Map<number, KeyModel>();
+export class CounterModel extends ModelByKey<KeyModel> implements Model {
   private readonly ticks = new Ticks();
-
-  constructor(private readonly world: ModelWorld) {}
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
@@ -169,18 +175,9 @@ export class CounterModel implements Model {
     return new Set([...additions].filter(({ held }) => held !== undefined && owners.mustMeet(key, held, parts)));
   }
 
-  private violate({ name }: ClientOperation, what: string): void {
-    this.world.violations.push(`${name}: ${what}`);
-  }
-
-  private modelOf(key: number): KeyModel {
-    let model = this.keys.get(key);
-    if (model === undefined) {
-      const none = { additions: new Set<Addition>(), named: new Map(), highest: new Map() };
-      model = { ...none, openDeletes: new Set(), deletedTick: 0, sessions: new Map(), isRising: true };
-      this.keys.set(key, model);
-    }
-    return model;
+  protected newModel(): KeyModel {
+    const none = { additions: new Set<Addition>(), named: new Map(), highest: new Map() };
+    return { ...none, openDeletes: new Set(), deletedTick: 0, sessions: new Map(), isRising: true };
   }
 }
 

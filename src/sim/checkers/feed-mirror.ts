@@ -13,7 +13,7 @@ import { lastStampOf } from "../../core/crdt/causal-context.js";
 import { ClearMark } from "../../core/crdt/clear-mark.js";
 import type { View } from "../../core/crdt/lattice.js";
 import type { AnyLattice } from "../../core/crdt/registry.js";
-import { compareStamps, type Stamp } from "../../core/crdt/stamp.js";
+import type { Stamp } from "../../core/crdt/stamp.js";
 import type { FeedChange } from "../../core/feed/feed-api.js";
 import { latticesOf } from "../../core/node/buckets.js";
 import { StorageDamage } from "../../core/ports.js";
@@ -26,6 +26,7 @@ import { SIM_ROWS_MAX } from "../invariants.js";
 import type { LossHistory } from "../loss-history.js";
 import type { SimCluster } from "../sim-cluster.js";
 import type { Checks } from "./checks.js";
+import { isBelow } from "./registers.js";
 
 export interface Cell {
   readonly key: Uint8Array;
@@ -268,10 +269,6 @@ function stampOf({ view }: Mirrored): Stamp | undefined {
 
 function hasValue({ view }: Mirrored): boolean {
   return view.contents.length > 0;
-}
-
-function isBelow(a: Stamp | undefined, b: Stamp | undefined): boolean {
-  return b !== undefined && (a === undefined || compareStamps(a, b) < 0);
 }
 
 /** The values of a view that outlast `latestMs`: expiry is no change, so the others may be gone from one side. */

@@ -20,7 +20,7 @@ import {
   expectedOf,
   jsonValueOf,
   type Model,
-  type ModelWorld,
+  ModelByKey,
   ObservedRemoveModel,
   type VisibleValues,
 } from "./model.js";
@@ -86,11 +86,7 @@ interface KeyModel {
   readonly counters: ReadonlyMap<string, CounterModel>;
 }
 
-export class MapModel implements Model {
-  private readonly keys = new Map<number, KeyModel>();
-
-  constructor(private readonly world: ModelWorld) {}
-
+export class MapModel extends ModelByKey<KeyModel> implements Model {
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const { fields, counters } = this.modelOf(asked.key);
     const tick = fields.ticks.next();
@@ -235,18 +231,9 @@ export class MapModel implements Model {
     return parts;
   }
 
-  private violate({ name }: ClientOperation, what: string): void {
-    this.world.violations.push(`${name}: ${what}`);
-  }
-
-  private modelOf(key: number): KeyModel {
-    let model = this.keys.get(key);
-    if (model === undefined) {
-      const counters = new Map(COUNTERS.map((place) => [place, new CounterModel(this.world)]));
-      model = { fields: new ObservedRemoveModel(this.world.owners), counters };
-      this.keys.set(key, model);
-    }
-    return model;
+  protected newModel(): KeyModel {
+    const counters = new Map(COUNTERS.map((place) => [place, new CounterModel(this.world)]));
+    return { fields: new ObservedRemoveModel(this.world.owners), counters };
   }
 }
 

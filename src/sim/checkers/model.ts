@@ -65,6 +65,24 @@ export interface ModelWorld {
   readonly carrierAgeMaxMs: number;
 }
 
+/** The base of the models: each keeps a state for every key. */
+export abstract class ModelByKey<State> {
+  private readonly keys = new Map<number, State>();
+
+  constructor(protected readonly world: ModelWorld) {}
+
+  protected abstract newModel(): State;
+
+  protected modelOf(key: number): State {
+    if (!this.keys.has(key)) this.keys.set(key, this.newModel());
+    return this.keys.get(key) as State;
+  }
+
+  protected violate({ name }: ClientOperation, what: string): void {
+    this.world.violations.push(`${name}: ${what}`);
+  }
+}
+
 /** An acknowledgement: at this tick, by so many owners. */
 export interface Acknowledgement {
   readonly tick: number;

@@ -433,7 +433,7 @@ function later(a: Stamp | undefined, b: Stamp | undefined): Stamp | undefined {
   return isBelow(a, b) ? b : a;
 }
 
-function isBelow(a: Stamp | undefined, b: Stamp | undefined): boolean {
+export function isBelow(a: Stamp | undefined, b: Stamp | undefined): boolean {
   return b !== undefined && (a === undefined || compareStamps(a, b) < 0);
 }
 

@@ -14,6 +14,7 @@ import { compareBytes } from "../../util/bytes.js";
 import { isCell, isCounterCell, keyOf, rowBucketOf, rowOfCell, sortOfCell } from "../cells.js";
 import type { RangeReading, Script } from "../script/script.js";
 import type { SimCluster } from "../sim-cluster.js";
+import { failureText } from "../trace.js";
 import type { Model } from "./model.js";
 import type { Checker } from "./registers.js";
 
@@ -76,7 +77,7 @@ export class RowChecker {
   /** Reads every row at ALL, page after page; returns the first failure, if any. */
   readAll(cluster: SimCluster, hedge: Hedge, deadlineMs: number): string | undefined {
     for (const key of this.rows.keys()) {
-      const node = cluster.members[key % cluster.members.length] as string;
+      const node = cluster.memberFor(key);
       const rest = {
         to: undefined,
         readRepair: true,
@@ -96,7 +97,7 @@ export class RowChecker {
           deadlineMs,
           hedge,
         });
-        if (!outcome.ok) return `${name}: ${outcome.failure.kind}: ${outcome.failure.detail}`;
+        if (!outcome.ok) return failureText(name, outcome);
         onPage(outcome, undefined);
         from = outcome.next;
       } while (from !== undefined);

@@ -4,8 +4,16 @@
  */
 import type { View } from "../../core/crdt/lattice.js";
 import type { UpdateRequest } from "../script/script.js";
-import type { Attempt, ClientOperation, Model, ModelWorld } from "./model.js";
-import { type AddedValue, expectedOf, jsonValueOf, ObservedRemoveModel } from "./model.js";
+import {
+  type AddedValue,
+  type Attempt,
+  type ClientOperation,
+  expectedOf,
+  jsonValueOf,
+  type Model,
+  ModelByKey,
+  ObservedRemoveModel,
+} from "./model.js";
 
 /** `AddedValue.place` of all elements: a set has no fields. */
 const HERE = "";
@@ -18,11 +26,7 @@ function mayBeRemovedAgain(adding: AddedValue, model: ObservedRemoveModel): bool
   return adding.tries > 1 || (adding.isNamed && model.mayBeRemoved(adding));
 }
 
-export class SetModel implements Model {
-  private readonly keys = new Map<number, ObservedRemoveModel>();
-
-  constructor(private readonly world: ModelWorld) {}
-
+export class SetModel extends ModelByKey<ObservedRemoveModel> implements Model {
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
     const tick = model.ticks.next();
@@ -88,16 +92,7 @@ export class SetModel implements Model {
     return shown;
   }
 
-  private violate({ name }: ClientOperation, what: string): void {
-    this.world.violations.push(`${name}: ${what}`);
-  }
-
-  private modelOf(key: number): ObservedRemoveModel {
-    let model = this.keys.get(key);
-    if (model === undefined) {
-      model = new ObservedRemoveModel(this.world.owners);
-      this.keys.set(key, model);
-    }
-    return model;
+  protected newModel(): ObservedRemoveModel {
+    return new ObservedRemoveModel(this.world.owners);
   }
 }

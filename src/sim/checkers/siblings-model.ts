@@ -11,8 +11,17 @@ import { type Context, EMPTY_CONTEXT, isEmptyContext } from "../../core/crdt/cau
 import type { View } from "../../core/crdt/lattice.js";
 import { utf8 } from "../../util/bytes.js";
 import type { UpdateRequest } from "../script/script.js";
-import type { Acknowledgement, Attempt, ClientOperation, Known, Model, ModelWorld } from "./model.js";
-import { expectedOf, mustSee, Ticks } from "./model.js";
+import {
+  type Acknowledgement,
+  type Attempt,
+  type ClientOperation,
+  expectedOf,
+  type Known,
+  type Model,
+  ModelByKey,
+  mustSee,
+  Ticks,
+} from "./model.js";
 import { heldByMore, ONE_OWNER, type OwnerCount } from "./owners.js";
 
 interface Expiry {
@@ -62,11 +71,8 @@ interface KeyModel {
 
 export const SIBLING_EXPIRED = "a sibling expired";
 
-export class SiblingsModel implements Model {
-  private readonly keys = new Map<number, KeyModel>();
+export class SiblingsModel extends ModelByKey<KeyModel> implements Model {
   private readonly ticks = new Ticks();
-
-  constructor(private readonly world: ModelWorld) {}
 
   read(asked: ClientOperation, isRepaired: boolean): (view: View) => void {
     const model = this.modelOf(asked.key);
@@ -93,7 +99,7 @@ export class SiblingsModel implements Model {
     const session = change.isAware ? model.sessions.get(asked.client) : undefined;
     const { context, seen } = session ?? { context: EMPTY_CONTEXT, seen: new Map<Value, Shown>() };
     const isBlindDelete = change.kind === "delete" && isEmptyContext(context);
-    const value = change.kind === "put" ? this.valueOf(model, asked, change) : undefined;
+    const value = change.kind === "put" ? this.valueFor(model, asked, change) : undefined;
     const atMs = this.world.nowMs();
     const expiresAtMs = change.ttlMs === undefined ? undefined : atMs + change.ttlMs;
     if (value !== undefined && expiresAtMs !== undefined) this.expire(value, expiresAtMs);
@@ -175,7 +181,7 @@ export class SiblingsModel implements Model {
   }
 
   /** The value that a write sets. All tries of a write with an id are one value. */
-  private valueOf(model: KeyModel, { name, operationId }: ClientOperation, { isNamed = false }: UpdateRequest): Value {
+  private valueFor(model: KeyModel, { name, operationId }: ClientOperation, { isNamed = false }: UpdateRequest): Value {
     const text = `value ${isNamed ? operationId : name}`;
     const value = model.values.get(text) ?? this.newValue(model, text, isNamed);
     value.tries++;
@@ -202,17 +208,8 @@ export class SiblingsModel implements Model {
     return value;
   }
 
-  private violate({ name }: ClientOperation, what: string): void {
-    this.world.violations.push(`${name}: ${what}`);
-  }
-
-  private modelOf(key: number): KeyModel {
-    let model = this.keys.get(key);
-    if (model === undefined) {
-      model = { values: new Map(), live: new Set(), blindDeletes: new Set(), sessions: new Map() };
-      this.keys.set(key, model);
-    }
-    return model;
+  protected newModel(): KeyModel {
+    return { values: new Map(), live: new Set(), blindDeletes: new Set(), sessions: new Map() };
   }
 }
 

@@ -1,4 +1,5 @@
 /** A busy agreed key, whose older ids lie in pages. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js";
@@ -9,8 +10,8 @@ import { formatFor, requiredAbilitiesIn } from "../../../src/core/replica/requir
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { StoredBuckets } from "../../../src/core/replica/stored-buckets.js";
 import type { SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
+import { topologiesOfChange } from "../../sim/topologies.js";
 import { WalkStorage } from "../../sim/walks/walk-storage.js";
 import { Follower } from "../feed/feed-cluster.js";
 import { BusyCluster, HOT, idOf } from "./busy-cluster.js";

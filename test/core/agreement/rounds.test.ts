@@ -6,7 +6,7 @@ import type { WriteOutcome } from "../../../src/core/coordinator/coordinator.js"
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import type { Topology } from "../../../src/core/ring/topology.js";
 import type { Message } from "../../../src/core/rpc/messages.js";
-import { topologiesOfChange } from "../../../src/sim/topologies.js";
+import { topologiesOfChange } from "../../sim/topologies.js";
 import { SLOW } from "../../slow.js";
 import { BusyCluster, HOT, idOf } from "./busy-cluster.js";
 import { kindOf, putOf, QUORUM } from "./transactions/transaction-cluster.js";

@@ -1,4 +1,5 @@
 /** Requests while the layout changes. All keys move from the first three nodes to the other three. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
@@ -9,8 +10,8 @@ import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { firstTopology, type Topology } from "../../../src/core/ring/topology.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { topologiesOfChange } from "../../sim/topologies.js";
 
 const OLD = ["n1", "n2", "n3"];
 const NEW = ["n4", "n5", "n6"];

@@ -1,11 +1,12 @@
 /** The real jobs, on nodes whose event loops lag while clients keep writing. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { JOB_NAMES, type JobName } from "../../../src/core/jobs/job.js";
 import type { Clock } from "../../../src/core/ports.js";
 import { ALL_ROWS, ownKey, SPACE, sortOfRow } from "../../../src/core/replica/rows.js";
-import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { utf8 } from "../../../src/util/bytes.js";
+import { topologiesOfChange } from "../../sim/topologies.js";
 import { BUCKET, IndexedCluster, putOf } from "../indexed-cluster.js";
 
 const LAG_MS = 40;

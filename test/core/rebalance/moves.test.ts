@@ -9,10 +9,11 @@ import { ALL_ROWS } from "../../../src/core/replica/rows.js";
 import { computeLayout, type Layout, ownersIn, partitionOf } from "../../../src/core/ring/layout.js";
 import { firstTopology, type Phase, type Topology } from "../../../src/core/ring/topology.js";
 import type { SimCluster, SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { topologiesOfChange, type Wanted } from "../../../src/sim/topologies.js";
+import type { Wanted } from "../../../src/sim/topologies.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
 import { Deadline } from "../../eventually.js";
+import { topologiesOfChange } from "../../sim/topologies.js";
 import { SLOW } from "../../slow.js";
 import { clusterOf, DELETE, putOf, readOf, rowsOf, WAIT_MS, write } from "../replica/tombstone-cluster.js";
 

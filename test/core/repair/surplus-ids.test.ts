@@ -1,4 +1,5 @@
 /** A busy key forgets its surplus of ids at once. Tombstone collection has its usual wait of hours here. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { DEFAULT_HEDGE } from "../../../src/core/config/cluster.js";
@@ -9,9 +10,9 @@ import { countIds } from "../../../src/core/crdt/idempotency.js";
 import type { Op } from "../../../src/core/crdt/operation.js";
 import { ALL_ROWS, stateOfRecord } from "../../../src/core/replica/rows.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { textOf, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
+import { topologiesOfChange } from "../../sim/topologies.js";
 
 const KEPT = 16;
 const LIMITS = { keptIdsMax: KEPT, clockSkewMsMax: 100 };

@@ -10,9 +10,9 @@ import { PURGE_NOTES } from "../../../src/core/replica/marks.js";
 import { ALL_ROWS, encodeRecord, encodeRow, orderedToken } from "../../../src/core/replica/rows.js";
 import { firstTopology } from "../../../src/core/ring/topology.js";
 import { SimCluster, type SimClusterOptions } from "../../../src/sim/sim-cluster.js";
-import { topologiesOfChange } from "../../../src/sim/topologies.js";
 import { bytesToMapKey, equalBytes, utf8 } from "../../../src/util/bytes.js";
 import { tokenOf } from "../../../src/util/hash.js";
+import { topologiesOfChange } from "../../sim/topologies.js";
 import { SLOW } from "../../slow.js";
 
 const CELLS = 4000;
