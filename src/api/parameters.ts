@@ -13,6 +13,7 @@ import { parseSeen, type Seen } from "../core/crdt/seen.js";
 import type { IndexQuery } from "../core/indexes/terms.js";
 import { isFieldValue } from "../core/indexes/terms.js";
 import { utf8 } from "../util/bytes.js";
+import { tryParseJson } from "../util/exact-json.js";
 import { nearestName, parseDurationMs } from "../util/text.js";
 import { keyMistake } from "./address.js";
 import type { CollectionPart } from "./collection-parts.js";
@@ -535,7 +536,7 @@ export const INDEX_BOUNDS: readonly QueryParameter[] = [
 /** A parameter that has the value of a field as JSON, which keeps the number 7 apart from the text "7". */
 function fieldParameter(name: keyof IndexQuery, description: string, schema: Json): QueryParameter {
   const take: QueryParameter["take"] = (query, text) => {
-    const value = parsedOrUndefined(text);
+    const value = tryParseJson(text);
     if (!isFieldValue(value) || (name === "prefix" && typeof value !== "string")) {
       const others = name === "prefix" ? "" : ", or a number, true, false or null";
       const several = name === "equal" && Array.isArray(value) ? "; give equal once for each field" : "";
@@ -551,12 +552,4 @@ function fieldParameter(name: keyof IndexQuery, description: string, schema: Jso
     return undefined;
   };
   return { name, description, schema, take };
-}
-
-function parsedOrUndefined(json: string): unknown {
-  try {
-    return JSON.parse(json);
-  } catch {
-    return undefined;
-  }
 }

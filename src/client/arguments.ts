@@ -6,7 +6,7 @@
 import { setMaxListeners } from "node:events";
 import { utf8 } from "../util/bytes.js";
 import { bareVersion } from "../util/etag.js";
-import { isLoopback } from "../util/network.js";
+import { isLocalUrl } from "../util/network.js";
 import type { Random } from "../util/seeded-random.js";
 import { durationText, nearestName, parseDurationMs, TIMER_MS_MAX, wholeMs } from "../util/text.js";
 import type { BatchLevels, BatchOptions } from "./batch-types.js";
@@ -227,7 +227,7 @@ export function authorizeWith(
   urls: readonly string[],
 ): Authorize {
   if (token === undefined) return NO_TOKEN;
-  const isSafe = (url: string) => allowPlainToken || url.startsWith("https:") || isLoopback(hostOf(url));
+  const isSafe = (url: string) => allowPlainToken || url.startsWith("https:") || isLocalUrl(url);
   const exposed = urls.find((url) => !isSafe(url));
   if (exposed !== undefined) {
     throw badRequest(`token: it would travel unencrypted to ${exposed}; use https://, or set allowPlainToken: true`);
@@ -247,8 +247,4 @@ function headerOf(text: unknown): readonly string[] {
 
 function constant<Value>(value: Value): () => Value {
   return () => value;
-}
-
-function hostOf(url: string): string {
-  return new URL(url).hostname.replace(/^\[|\]$/g, "");
 }

@@ -21,7 +21,7 @@ import type { AnyWrite } from "./batch-checks.js";
 import type { BatchOptions, BatchRead, BatchReadResult, BatchResult, BatchWriteResult } from "./batch-types.js";
 import { askAny, countdown, type JsonAnswer, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
 import { Attempts } from "./cluster-clock.js";
-import { errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { badAnswer, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { coveringKeys, FunctionScope } from "./function-scope.js";
 import { jsonOf } from "./json.js";
 import type { CallBounds } from "./operation.js";
@@ -205,10 +205,7 @@ function resultOf(
   const { json, from, isUnknown } = answered;
   const node = from.url;
   const { results } = json as Partial<BatchAnswer>;
-  if (results?.length !== addresses.length) {
-    const detail = "the node did not answer with the results of a batch";
-    throw new MurmurError({ code: "bad-answer", detail, mayHaveApplied: addresses.length > reads, node });
-  }
+  if (results?.length !== addresses.length) throw badAnswer("the results of a batch", node, addresses.length > reads);
   // Every item was refused for clock skew: the clock of the node is wrong, not the batch.
   if (results.length > 0 && results.every(({ code }) => code === "clock-skew")) {
     from.rest(shared.world.nowMs(), shared.limits.unavailableRestMs);

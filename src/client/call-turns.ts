@@ -6,14 +6,14 @@
  * client at a time, and let it take turns with those of other clients (core/agreement/tickets/).
  */
 import { type LatchedKey, Latches } from "../util/latches.js";
-import { idempotencyKeyOf, listenForAbort } from "./arguments.js";
+import { idempotencyKeyOf } from "./arguments.js";
 import { MurmurError } from "./errors.js";
 import { FunctionScope } from "./function-scope.js";
 import type { Call, CallBounds } from "./operation.js";
 import { backoffMs, isTransient } from "./retry.js";
 import type { ClientParts } from "./shared.js";
 import type { TransactionKey } from "./transactions/types.js";
-import { pause } from "./waiting.js";
+import { abortable, pause } from "./waiting.js";
 
 /** A run may take twice as long as the last one, and this much more. Then it may be waiting for a call behind it. */
 const RUN_SLACK_MS = 1000;
@@ -153,18 +153,9 @@ export class CallTurn {
   }
 
   private wait(place: Place): Promise<boolean> {
-    const { signal } = this;
-    return new Promise((resolve, reject) => {
-      if (signal?.aborted) return reject(signal.reason);
-      const onAbort = () => {
-        signal?.removeEventListener("abort", onAbort);
-        reject(signal?.reason);
-      };
-      listenForAbort(signal, onAbort);
-      place.wake = (hasTurn) => {
-        signal?.removeEventListener("abort", onAbort);
-        resolve(hasTurn);
-      };
+    return abortable(this.signal, (end) => {
+      place.wake = end;
+      return () => {};
     });
   }
 }

@@ -10,7 +10,7 @@ import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
 import { lackOfRelease, problemSubjectOf } from "./earlier-releases.js";
 import { MurmurError, promised } from "./errors.js";
 import { begin, type Call, type CallBounds } from "./operation.js";
-import { type AttemptFailure, isTransient, parsedProblem } from "./retry.js";
+import { type AttemptFailure, failureOfOldNode, isTransient, parsedProblem } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
 import type { ClientParts } from "./shared.js";
 
@@ -77,16 +77,14 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
 function refusalOfOldNode(body: Uint8Array, { url: node }: Endpoint): AttemptFailure | undefined {
   const { missing, parameter } = problemSubjectOf(parsedProblem(body));
   if (missing !== "parameter") return undefined;
-  const detail = `${node} does not know the parameter "${parameter}": it needs release 0.3.0 or later`;
-  return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
+  return failureOfOldNode(node, `${node} does not know the parameter "${parameter}": it needs release 0.3.0 or later`);
 }
 
 /** The same for a write: the node has done nothing, and another one may be upgraded already. */
 export function writeRefusalOfOldNode({ status, body }: HttpAnswer, node: string): AttemptFailure | undefined {
   if (status !== 400) return undefined;
   const detail = lackOfRelease(node, parsedProblem(body).detail);
-  if (detail === undefined) return undefined;
-  return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
+  return detail === undefined ? undefined : failureOfOldNode(node, detail);
 }
 
 /** Learns the cluster for a call that cannot go on without it. Other calls leave that to the background. */

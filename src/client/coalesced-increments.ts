@@ -6,6 +6,7 @@
  * sums as batches (`SumRequests`).
  */
 
+import { ExactSum } from "../util/exact-sum.js";
 import {
   checkedTimeout,
   checkKey,
@@ -24,25 +25,19 @@ import type { ClientParts, Closable } from "./shared.js";
 import { checkedAmount } from "./values.js";
 
 /** The sum of some increments of one counter. */
-abstract class Sum {
+abstract class Sum extends ExactSum {
   readonly write: BatchChange;
   private readonly op = { add: 0 };
-  /** The sum of the amounts without their signs. While this is a safe integer, the sum is exact. */
-  private size = 0;
 
   constructor(counter: BatchRead, idempotencyKey: string | true | undefined) {
+    super();
     const named = idempotencyKey === undefined ? {} : { idempotencyKey };
     this.write = { ...counter, op: this.op, ...named };
   }
 
-  /** Whether the sum stays exact with this amount. */
-  fits(by: number): boolean {
-    return Number.isSafeInteger(this.size + Math.abs(by));
-  }
-
-  add(by: number): void {
-    this.op.add += by;
-    this.size += Math.abs(by);
+  override add(by: number): void {
+    super.add(by);
+    this.op.add = this.total;
   }
 
   onResult(result: BatchWriteResult): void {

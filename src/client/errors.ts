@@ -145,6 +145,11 @@ export function closedError(): ClosedError {
   return new ClosedError({ code: "closed", detail: "this client is closed; make a new one" });
 }
 
+export function badAnswer(expected: string, node: string, mayHaveApplied: boolean): MurmurError {
+  const detail = `the node did not answer with ${expected}`;
+  return new MurmurError({ code: "bad-answer", detail, mayHaveApplied, node });
+}
+
 export function badRequest(detail: string): BadRequestError {
   return new BadRequestError({ code: "bad-request", detail });
 }

@@ -8,7 +8,7 @@ import { partitionPath } from "../util/network.js";
 import { checkKey, checkText, levelOf } from "./arguments.js";
 import { closable } from "./closable.js";
 import { askAny, countdown, learnNow } from "./cluster-call.js";
-import { badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { badAnswer, badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { type NodePage, PAGE_ITEMS_DEFAULT, pagesToFill } from "./filled-page.js";
 import { type Covers, FunctionScope } from "./function-scope.js";
 import { checkOptions, warnOnce } from "./option-checks.js";
@@ -348,7 +348,7 @@ export function isSmallLimit(limit: number | undefined): boolean {
   return limit === undefined || limit <= PAGE_ITEMS_DEFAULT;
 }
 
-export function checkLimit(limit: number | undefined, items: "keys" | "cells" | "items"): void {
+export function checkLimit(limit: number | undefined, items: "keys" | "cells" | "items" | "changes"): void {
   if (limit === undefined || (Number.isSafeInteger(limit) && limit > 0)) return;
   throw badRequest(`limit is a number of ${items} from 1 on, not ${limit}`);
 }
@@ -362,11 +362,6 @@ export function queryOf(parameters: Readonly<Record<string, string | number | bo
   return Object.entries(parameters)
     .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
     .join("&");
-}
-
-export function badAnswer(expected: string, node: string, mayHaveApplied: boolean): MurmurError {
-  const detail = `the node did not answer with ${expected}`;
-  return new MurmurError({ code: "bad-answer", detail, mayHaveApplied, node });
 }
 
 function cellOf<Value>(cell: CellAnswer): Cell<Value> {

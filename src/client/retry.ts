@@ -11,6 +11,7 @@ import type { ProblemAnswer } from "../api/answers.js";
 import type { ProblemCode, ProblemSubject } from "../api/problem.js";
 import { type Backoff, fullJitterMs } from "../util/backoff.js";
 import { asBuffer } from "../util/bytes.js";
+import { tryParseJson } from "../util/exact-json.js";
 import { fraction, type Random } from "../util/seeded-random.js";
 import type { HttpOutcome } from "./connection/messages.js";
 import { problemSubjectOf } from "./earlier-releases.js";
@@ -166,14 +167,13 @@ export function mayHaveBeenApplied(status: number, code: string | undefined, cla
 
 /** The node's problem+json; empty if the body is anything else. */
 export function parsedProblem(body: Uint8Array): Partial<ProblemAnswer> {
-  try {
-    const parsed: unknown = JSON.parse(asBuffer(body).toString("utf8"));
-    const isProblem =
-      typeof parsed === "object" && parsed !== null && typeof (parsed as ProblemAnswer).code === "string";
-    return isProblem ? (parsed as ProblemAnswer) : {};
-  } catch {
-    return {};
-  }
+  const parsed = tryParseJson(asBuffer(body).toString("utf8")) as Partial<ProblemAnswer> | null | undefined;
+  return typeof parsed?.code === "string" ? parsed : {};
+}
+
+/** The failure at a node whose release is too old for a request. It has done nothing, and another may be upgraded. */
+export function failureOfOldNode(node: string, detail: string): AttemptFailure {
+  return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
 }
 
 const MS_PER_SECOND = 1000;

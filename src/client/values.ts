@@ -39,15 +39,14 @@ interface Encoded {
 /**
  * A string becomes text, bytes stay, anything else becomes JSON. A given `contentType` replaces only the type.
  *
- * Throws a BadRequestError for a value that a later `get` would return changed. `place` is the name of the value in the
- * error message.
+ * Throws a BadRequestError for a value that a later `get` would return changed.
  */
-export function encodeValue(value: unknown, contentType?: string, place = "value"): Encoded {
+export function encodeValue(value: unknown, contentType?: string): Encoded {
   // A copy, because the request may still wait for a connection when the caller reuses the memory.
-  return encodeInPlace(isBytes(value) ? new Uint8Array(value) : value, contentType, place);
+  return encodeInPlace(isBytes(value) ? new Uint8Array(value) : value, contentType, "value");
 }
 
-/** Encodes as `encodeValue` does, for a caller that uses the bytes at once: they may be those of `value`. */
+/** As `encodeValue`, for a caller that uses the bytes at once: they may be those of `value`. Errors call it `place`. */
 export function encodeInPlace(value: unknown, contentType: string | undefined, place: string): Encoded {
   if (contentType !== undefined && !/^[\x20-\x7e]+$/.test(contentType)) {
     throw badRequest(`contentType takes printable ASCII, not ${shown(contentType)}`);

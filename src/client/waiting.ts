@@ -7,21 +7,32 @@ import type { Abort } from "./options.js";
 import { backoffMs, isTransient } from "./retry.js";
 import type { ClientWorld } from "./world.js";
 
-/** Waits for `delayMs`. Rejects with the reason of the signal when that aborts. */
-export function pause(world: ClientWorld, delayMs: number, signal?: Abort): Promise<void> {
+/**
+ * Waits until the function that `begin` gets is called, which must not be at once. When the signal aborts, the wait
+ * rejects with its reason, and is given up by the function that `begin` has returned.
+ */
+export function abortable<Result = void>(
+  signal: Abort | undefined,
+  begin: (end: (result: Result) => void) => () => void,
+): Promise<Result> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
     const onAbort = () => {
-      cancel();
+      giveUp();
       signal?.removeEventListener("abort", onAbort);
       reject(signal?.reason);
     };
-    const cancel = world.after(delayMs, () => {
+    const giveUp = begin((result) => {
       signal?.removeEventListener("abort", onAbort);
-      resolve();
+      resolve(result);
     });
     listenForAbort(signal, onAbort);
   });
+}
+
+/** Waits for `delayMs`. Rejects with the reason of the signal when that aborts. */
+export function pause(world: ClientWorld, delayMs: number, signal?: Abort): Promise<void> {
+  return abortable(signal, (end) => world.after(delayMs, end));
 }
 
 /** Resolves when `work` has ended, however it did, or after `delayMs`. The work goes on then. */

@@ -95,7 +95,6 @@ const PROCESS = report("Process", {
   connections: count("Open connections of clients."),
 });
 
-export type SettingDifferenceReport = TypeOf<typeof DIFFERENCE>;
 const MISSING_COPIES = report("MissingCopies", {
   bucket: text("Its name. `*` stands for the defaults."),
   replication: REPLICATION.describe("Its replication in the layout."),

@@ -10,10 +10,9 @@ import { problemSubjectOf } from "../earlier-releases.js";
 import { badRequest, promised } from "../errors.js";
 import { shown } from "../json.js";
 import { queryOf } from "../listing.js";
-import { begin, type Call } from "../operation.js";
+import { BULK_CALL, begin, type Call } from "../operation.js";
 import { missingIn } from "../problem-subjects.js";
-import type { AttemptFailure } from "../retry.js";
-import { parsedProblem } from "../retry.js";
+import { type AttemptFailure, failureOfOldNode, parsedProblem } from "../retry.js";
 import type { ClientParts } from "../shared.js";
 import { pause } from "../waiting.js";
 import type { AdminOptions } from "./types.js";
@@ -66,18 +65,10 @@ export class AdminCall {
         resolve(json as Answer);
         return true;
       };
-      const what = {
-        kind: "bulk",
-        isWrite,
-        owners: [],
-        mayHedge: false,
-        isIdempotent: false,
-        clock: undefined,
-      } as const;
       const subject = { operation: this.name, bucket: this.bucket, keys: [] };
       begin(
         this.parts,
-        { ...what, subject, request, take, onFailed },
+        { ...BULK_CALL, isWrite, subject, request, take, onFailed },
         { timeoutMs: this.leftMs(), signal: this.options.signal },
       );
     });
@@ -126,7 +117,6 @@ export class AdminCall {
     // The caller has a fallback for a missing parameter of a change, or for a missing route that only reads.
     if (hasFallback && (lacksParameter || !isWrite)) return undefined;
     if (!lacksRoute && !lacksParameter) return undefined;
-    const detail = `${node} runs a release that cannot do this ${this.name}: upgrade all nodes`;
-    return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
+    return failureOfOldNode(node, `${node} runs a release that cannot do this ${this.name}: upgrade all nodes`);
   }
 }

@@ -7,7 +7,8 @@ import type { ChangeAnswer, ChangePageAnswer } from "../../api/answers.js";
 import { PAGE_CHANGES_MAX, PageGrowth } from "../../util/page-growth.js";
 import { checkKey, checkText } from "../arguments.js";
 import { closable } from "../closable.js";
-import { badRequest, MurmurError } from "../errors.js";
+import { MurmurError } from "../errors.js";
+import { checkLimit } from "../listing.js";
 import { type Circumstances, checkOptions } from "../option-checks.js";
 import type { ClientParts } from "../shared.js";
 import { contentsOf, expiryOf, plainOf } from "../values.js";
@@ -79,9 +80,7 @@ function checkChangesOptions(options: ChangesOptions): void {
   checkText(after ?? "start", "after");
   if (prefix !== undefined) checkText(prefix, "prefix");
   if (key !== undefined) checkKey(key);
-  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0)) {
-    throw badRequest(`limit is a number of changes from 1 on, not ${limit}`);
-  }
+  checkLimit(limit, "changes");
 }
 
 /** A change as callers get it. `type` is that of the values, if they are counters, sets or maps. */

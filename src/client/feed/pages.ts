@@ -4,7 +4,7 @@
 import type { ChangePageAnswer } from "../../api/answers.js";
 import { PAGE_CHANGES_MAX } from "../../util/page-growth.js";
 import { askAny } from "../cluster-call.js";
-import { errorOf, MurmurError } from "../errors.js";
+import { badAnswer, errorOf, MurmurError } from "../errors.js";
 import { queryOf } from "../listing.js";
 import { warnOnce } from "../option-checks.js";
 import { isTransient } from "../retry.js";
@@ -37,7 +37,7 @@ export async function askForPage(
   });
   const page = json as ChangePageAnswer;
   if (Array.isArray(page.changes) && typeof page.next === "string") return page;
-  throw errorOf({ code: "bad-answer", detail: "the node did not answer with a page of changes", node: from.url });
+  throw badAnswer("a page of changes", from.url, false);
 }
 
 /** Whether a cursor stands within a listing. Only those have several parts (server/http/feed/listing.ts). */

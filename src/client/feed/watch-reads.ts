@@ -1,12 +1,13 @@
 /**
  * The requests by which a watch reads its key: at QUORUM, through outages, and in turns with the client's other watches.
  */
+
 import type { BatchAnswer, ChangeAnswer } from "../../api/answers.js";
-import { listenForAbort } from "../arguments.js";
 import { askAny, learnNow } from "../cluster-call.js";
 import { type ErrorFacts, errorOf } from "../errors.js";
 import type { Abort } from "../options.js";
 import type { ClientParts } from "../shared.js";
+import { abortable } from "../waiting.js";
 import type { Sort } from "./backlog.js";
 import { askForPage, isInListing, throughOutages } from "./pages.js";
 import type { WatchOptions } from "./types.js";
@@ -116,21 +117,13 @@ export class Turns {
   }
 
   private handedOver(signal: Abort | undefined): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const leave = () => {
-        this.waiting.delete(onTurn);
-        signal?.removeEventListener("abort", onAbort);
-      };
+    return abortable(signal, (end) => {
       const onTurn = () => {
-        leave();
-        resolve();
-      };
-      const onAbort = () => {
-        leave();
-        reject(signal?.reason);
+        this.waiting.delete(onTurn);
+        end();
       };
       this.waiting.add(onTurn);
-      listenForAbort(signal, onAbort);
+      return () => this.waiting.delete(onTurn);
     });
   }
 }

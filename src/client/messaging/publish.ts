@@ -5,9 +5,9 @@ import { asBuffer, utf8 } from "../../util/bytes.js";
 import { checkKey } from "../arguments.js";
 import { parsedAnswer } from "../cluster-call.js";
 import { badRequest, promised } from "../errors.js";
-import { begin, type Call } from "../operation.js";
+import { BULK_CALL, begin, type Call } from "../operation.js";
 import { checkOptions } from "../option-checks.js";
-import type { AttemptFailure } from "../retry.js";
+import { type AttemptFailure, failureOfOldNode } from "../retry.js";
 import type { ClientParts } from "../shared.js";
 import type { PublishOptions, PublishResult } from "./types.js";
 
@@ -16,8 +16,7 @@ const CUT_OFF_REST_MS = 1000;
 
 /** The failure at a node that has no such routes. Another node may have been upgraded already. */
 export function tooOld(node: string): AttemptFailure {
-  const detail = `${node} does not know publish and subscribe: it needs release 0.2.0 or later`;
-  return { code: "unavailable", detail, mayHaveApplied: false, retryAfterMs: undefined, node };
+  return failureOfOldNode(node, `${node} does not know publish and subscribe: it needs release 0.2.0 or later`);
 }
 
 export function publish(
@@ -44,8 +43,7 @@ export function publish(
       resolve({ receivers, unreached });
       return true;
     };
-    const what = { kind: "bulk", isWrite: true, owners: [], mayHedge: false, isIdempotent: false } as const;
     const request: Call["request"] = () => ({ method: "POST", path, headers, body });
-    begin(parts, { ...what, clock: undefined, request, take, onFailed }, options);
+    begin(parts, { ...BULK_CALL, isWrite: true, request, take, onFailed }, options);
   });
 }

@@ -4,7 +4,7 @@
 import { utf8 } from "../../util/bytes.js";
 import type { CallTurn } from "../call-turns.js";
 import { promised } from "../errors.js";
-import { begin, type Call, type CallBounds } from "../operation.js";
+import { BULK_CALL, begin, type Call, type CallBounds } from "../operation.js";
 import type { ClientParts } from "../shared.js";
 import type { SentItems } from "./items.js";
 
@@ -40,15 +40,8 @@ function waitOnce(shared: ClientParts, wait: Wait, bounds: CallBounds, turn: Cal
     };
     // The queue of a put is at the first owner of its key.
     const single = wait.onlyWait === "put" ? wait.writes[0] : undefined;
-    const what = {
-      kind: "bulk",
-      isWrite: false,
-      owners: single === undefined ? [] : shared.knownNodes.ownersOf(single.bucket, single.key),
-      beginsAtOwner: single !== undefined,
-      mayHedge: false,
-      isIdempotent: true,
-      clock: undefined,
-    } as const;
+    const owners = single === undefined ? [] : shared.knownNodes.ownersOf(single.bucket, single.key);
+    const what = { ...BULK_CALL, owners, beginsAtOwner: single !== undefined, isWrite: false, isIdempotent: true };
     const waitsUntilMs = shared.world.nowMs() + HELD_MS;
     begin(shared, turn.named({ ...what, waitsUntilMs, request, take, onFailed }), bounds);
   });

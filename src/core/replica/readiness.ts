@@ -202,10 +202,6 @@ export class Readiness {
     return this.missing === 0 ? NO_BITMAPS : this.durable;
   }
 
-  bitmap(placement: number): Uint8Array {
-    return this.missing === 0 ? NO_BYTES : (this.durable[placement] ?? NO_BYTES);
-  }
-
   /** Notes that a partition contains everything that `peer` had when their sync began. */
   markSynced(placement: number, partition: number, peer: NodeId, isPeerReady: boolean, isPeerEmpty = false): void {
     if (this.isBlocked || hasBit(this.granted[placement] as Uint8Array, partition)) return;

@@ -101,13 +101,15 @@ export function fixed(length: number): Field<Uint8Array> {
 export function oneOf<const Value>(values: readonly Value[]): Field<Value> {
   return {
     write: (writer, value) => writer.u8(values.indexOf(value)),
-    read(reader) {
-      const index = reader.u8();
-      if (index >= values.length) throw new MalformedBytes(`no such value: ${index}`);
-      return values[index] as Value;
-    },
+    read: (reader) => readOneOf(reader, values),
     shape: { is: "one-of", values },
   };
+}
+
+export function readOneOf<Value>(reader: Reader, values: readonly Value[]): Value {
+  const index = reader.u8();
+  if (index >= values.length) throw new MalformedBytes(`no such value: ${index}`);
+  return values[index] as Value;
 }
 
 /** A value that is always the same, and takes no bytes. */

@@ -5,6 +5,7 @@
 
 import { MalformedBytes, NO_BYTES, type Reader, type Writer } from "../../util/bytes.js";
 import { readStamp, type Stamp, writeStamp } from "../crdt/stamp.js";
+import { readOneOf } from "./fields.js";
 import { type Entry, MESSAGES, type MergeResult, type Message, type RowAnswer } from "./messages.js";
 
 const READ = MESSAGES.read.code;
@@ -99,12 +100,6 @@ function readEntry(reader: Reader): Entry {
 function readResult(reader: Reader): MergeResult {
   const status = readOneOf(reader, MERGE_STATUSES);
   return { status, isReady: readOneOf(reader, BOOLEANS), stamp: readOptionalStamp(reader) };
-}
-
-function readOneOf<Value>(reader: Reader, values: readonly Value[]): Value {
-  const index = reader.u8();
-  if (index >= values.length) throw new MalformedBytes(`no such value: ${index}`);
-  return values[index] as Value;
 }
 
 function writeOptionalStamp(writer: Writer, stamp: Stamp | undefined): void {
