@@ -4,8 +4,7 @@
 
 import { TRANSACTION_KEYS_MAX } from "../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../core/config/limits.js";
-import type { Json } from "./json-schemas.js";
-import { DURATION_SCHEMA, LEVEL_SCHEMA, NEVER_SCHEMA } from "./json-schemas.js";
+import { DURATION_SCHEMA, type Json, LEVEL_SCHEMA, NEVER_SCHEMA } from "./json-schemas.js";
 import { SORT, VALUES } from "./parameters.js";
 
 const INTEGER = {

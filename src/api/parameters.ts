@@ -4,22 +4,17 @@
  */
 
 import { NO_TTL } from "../core/config/bucket-overrides.js";
-import type { BucketConfig, Hedge } from "../core/config/cluster.js";
-import { ownersCount } from "../core/config/cluster.js";
+import { type BucketConfig, type Hedge, ownersCount } from "../core/config/cluster.js";
 import { HEDGE_EXPECTED, parseHedgePolicy } from "../core/config/hedge-policy.js";
-import type { Level, Limits } from "../core/config/limits.js";
-import { LEVEL_NAMES, READ_LEVEL_NAMES } from "../core/config/limits.js";
+import { LEVEL_NAMES, type Level, type Limits, READ_LEVEL_NAMES } from "../core/config/limits.js";
 import { parseSeen, type Seen } from "../core/crdt/seen.js";
-import type { IndexQuery } from "../core/indexes/terms.js";
-import { isFieldValue } from "../core/indexes/terms.js";
+import { type IndexQuery, isFieldValue } from "../core/indexes/terms.js";
 import { utf8 } from "../util/bytes.js";
 import { tryParseJson } from "../util/exact-json.js";
 import { nearestName, parseDurationMs } from "../util/text.js";
 import { keyMistake } from "./address.js";
-import type { CollectionPart } from "./collection-parts.js";
-import { withPart } from "./collection-parts.js";
-import type { Json } from "./json-schemas.js";
-import { COUNT_SCHEMA, DURATION_SCHEMA, NEVER_SCHEMA } from "./json-schemas.js";
+import { type CollectionPart, withPart } from "./collection-parts.js";
+import { COUNT_SCHEMA, DURATION_SCHEMA, type Json, NEVER_SCHEMA } from "./json-schemas.js";
 import { badParameter, badRequest, limitProblem, ONLY_AGREED, Problem, quoted } from "./problem.js";
 
 /** The parameters of one request, with the defaults of its bucket. */

@@ -4,8 +4,7 @@
 
 import type { ProblemSubject } from "../api/problem.js";
 import { problemSubjectOf } from "./earlier-releases.js";
-import type { ErrorFacts } from "./errors.js";
-import { errorOf, MurmurError } from "./errors.js";
+import { type ErrorFacts, errorOf, MurmurError } from "./errors.js";
 
 const SUBJECTS = new WeakMap<MurmurError, ProblemSubject>();
 

@@ -2,8 +2,7 @@
  * The answer of /v1/backup-hold.
  */
 
-import type { TypeOf } from "./fields.js";
-import { flag, report, text, texts } from "./fields.js";
+import { flag, report, type TypeOf, text, texts } from "./fields.js";
 
 export type HoldReport = TypeOf<typeof HOLD>;
 export const HOLD = report("BackupHold", {

@@ -8,8 +8,7 @@ import { CHANGEABLE, type Changeable } from "../../core/config/bucket-overrides.
 import { dropQueryFor } from "../cluster-log/generations.js";
 import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
-import type { ClusterOptions, ClusterRequest } from "../connection/cluster.js";
-import { subjectOfFailure } from "../connection/cluster.js";
+import { type ClusterOptions, type ClusterRequest, subjectOfFailure } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
 import { printJson, say } from "../output/terminal.js";
 import { originText } from "./list.js";

@@ -5,8 +5,7 @@
  *   fence-buckets    A majority has told its highest version. The new generation takes agreed writes above that.
  *   forget-buckets   All members have finished the commits in the closed generation, so its records may go.
  */
-import type { Closed, Drops, Generation } from "../ring/generations.js";
-import { publicNameOf, storedNameOf } from "../ring/generations.js";
+import { type Closed, type Drops, type Generation, publicNameOf, storedNameOf } from "../ring/generations.js";
 import { layoutForReads, PHASES, type Topology } from "../ring/topology.js";
 import { altered, type FeatureChange } from "./alter.js";
 import type { ProgressReport } from "./next-command.js";

@@ -37,8 +37,7 @@ import {
 } from "./dot-store.js";
 import type { Forgotten, Lattice, View } from "./lattice.js";
 import type { OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
-import type { Renaming } from "./stamp.js";
-import { type Actor, compareStamps, isAmong, type Stamp } from "./stamp.js";
+import { type Actor, compareStamps, isAmong, type Renaming, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** A pending increment under the stamp of its change. */

@@ -28,8 +28,7 @@ import {
   joinContexts,
 } from "./causal-context.js";
 import type { StampedChange } from "./operation.js";
-import type { Renaming } from "./stamp.js";
-import { compareStamps, type Stamp } from "./stamp.js";
+import { compareStamps, type Renaming, type Stamp } from "./stamp.js";
 import { StampPacker } from "./stamp-encoding.js";
 
 /** The contexts of a join: of either side, and of the result. */

@@ -73,8 +73,7 @@ import {
   writeElements,
 } from "./set.js";
 import { compareRuns, type Skimmer } from "./skimmer.js";
-import type { Renaming } from "./stamp.js";
-import { compareStamps, type Stamp } from "./stamp.js";
+import { compareStamps, type Renaming, type Stamp } from "./stamp.js";
 import type { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** A value of a register: a JSON text under the dot of the change. */

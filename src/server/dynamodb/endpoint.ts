@@ -5,8 +5,7 @@
 
 import { Problem } from "../../api/problem.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
-import type { Access } from "../edge/access.js";
-import { ANY_TOKEN } from "../edge/access.js";
+import { type Access, ANY_TOKEN } from "../edge/access.js";
 import { watchCaller } from "../edge/caller-watch.js";
 import { catalogOf } from "../edge/table-buckets.js";
 import { TOKEN_PREFIX } from "../edge/tokens.js";

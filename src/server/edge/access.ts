@@ -9,8 +9,7 @@
 import { NO_SUCH_PATH, Problem } from "../../api/problem.js";
 import type { SharedTokens } from "../../core/node/node-api.js";
 import type { Meter } from "../../core/ports.js";
-import type { Permission } from "./tokens.js";
-import { hashOfToken, parseToken, type Role, type TokenRecord } from "./tokens.js";
+import { hashOfToken, type Permission, parseToken, type Role, type TokenRecord } from "./tokens.js";
 
 const REMEMBERED_MAX = 1000;
 /** Wrong tokens get their answer after this time. It is shorter than the timeouts of clients, which need to see it. */

@@ -16,8 +16,7 @@ import {
   type ReadOutcome,
   type ReadRequest,
 } from "../../core/coordinator/coordinator.js";
-import type { Content } from "../../core/crdt/lattice.js";
-import { bytesOfView, type View } from "../../core/crdt/lattice.js";
+import { bytesOfView, type Content, type View } from "../../core/crdt/lattice.js";
 import type { ChangesOutcome } from "../../core/feed/feed-api.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import { timeLeftMs } from "../../util/request-time.js";

@@ -2,8 +2,7 @@
  * The problems that tell clients of the coordinator's failures.
  */
 
-import type { ProblemCode } from "../../api/problem.js";
-import { Problem, RETRY_AFTER } from "../../api/problem.js";
+import { Problem, type ProblemCode, RETRY_AFTER } from "../../api/problem.js";
 import type { Failure, FailureKind } from "../../core/coordinator/coordinator.js";
 
 /** The problem that tells a client of a coordinator's failure. */

@@ -2,8 +2,7 @@
  * The gauges of a node's background jobs.
  */
 
-import type { JobStatus } from "../../core/jobs/job.js";
-import { JOB_NAMES } from "../../core/jobs/job.js";
+import { JOB_NAMES, type JobStatus } from "../../core/jobs/job.js";
 import type { Meter } from "../../core/ports.js";
 
 /** Of several jobs with one name the worst figure counts, so that dropped indexes leave no series behind. */

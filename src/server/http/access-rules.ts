@@ -7,8 +7,7 @@
 
 import { hasKeysInBody, isInsideBucket, splitTarget } from "../../api/address.js";
 import type { Problem } from "../../api/problem.js";
-import type { Credentials } from "../edge/access.js";
-import { type Access, ANY_TOKEN } from "../edge/access.js";
+import { type Access, ANY_TOKEN, type Credentials } from "../edge/access.js";
 import type { Permission } from "../edge/tokens.js";
 import { ROUTES } from "./routes/admin.js";
 import { BUCKET_NAME } from "./routes/layout-parameters.js";

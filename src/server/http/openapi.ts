@@ -6,10 +6,8 @@
 import { ZodType } from "zod";
 import { ENVELOPE, PROBLEM } from "../../api/answers.js";
 import { ANSWER_HEADERS } from "../../api/headers.js";
-import type { Json } from "../../api/json-schemas.js";
-import { NAME_SCHEMA } from "../../api/json-schemas.js";
-import type { ProblemCode } from "../../api/problem.js";
-import { PROBLEM_TYPE, PROBLEMS } from "../../api/problem.js";
+import { type Json, NAME_SCHEMA } from "../../api/json-schemas.js";
+import { PROBLEM_TYPE, PROBLEMS, type ProblemCode } from "../../api/problem.js";
 import { LEVEL_PARAMETER, PARAMETERS } from "../../api/query.js";
 import { EVENTS } from "../../api/reports/events.js";
 import { jsonSchemaOf } from "../../api/reports/fields.js";
@@ -18,10 +16,8 @@ import { INDEX_NAME } from "../../core/config/index-definition.js";
 import type { Limits } from "../../core/config/limits.js";
 import { essenceOf, JSON_TYPE } from "../../util/json-value.js";
 import { ROUTES } from "./routes/admin.js";
-import type { DataPath } from "./routes/data.js";
-import { DATA_PATHS } from "./routes/data.js";
-import type { BodyTypes, DataAnswer, DataRoute } from "./routes/data-route.js";
-import { BYTES_SCHEMA } from "./routes/data-route.js";
+import { DATA_PATHS, type DataPath } from "./routes/data.js";
+import { type BodyTypes, BYTES_SCHEMA, type DataAnswer, type DataRoute } from "./routes/data-route.js";
 import { parametersOf, type Route } from "./routes/route.js";
 
 export function openApi(version: string, limits: Limits): Json {

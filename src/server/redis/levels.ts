@@ -2,8 +2,7 @@
  * Consistency levels that a connection or one command chooses, as in `MURMUR.WITH w=ALL SET k v`.
  */
 
-import type { BucketConfig } from "../../core/config/cluster.js";
-import { ownersCount } from "../../core/config/cluster.js";
+import { type BucketConfig, ownersCount } from "../../core/config/cluster.js";
 import { LEVEL_NAMES, type Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
 import type { Edge } from "../edge/edge.js";

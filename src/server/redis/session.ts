@@ -5,8 +5,7 @@
 import type { Socket } from "node:net";
 import { TRANSACTION_KEYS_MAX } from "../../core/agreement/transactions/transaction-api.js";
 import type { Limits } from "../../core/config/limits.js";
-import type { Credentials } from "../edge/access.js";
-import { ANY_TOKEN } from "../edge/access.js";
+import { ANY_TOKEN, type Credentials } from "../edge/access.js";
 import type { Edge } from "../edge/edge.js";
 import { type Account, Claim } from "../edge/read-budget.js";
 import type { RequiredRole } from "../edge/tokens.js";

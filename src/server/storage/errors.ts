@@ -10,8 +10,7 @@
  * - An error while opening becomes one sentence with the path and a remedy (`StorageOpenError`).
  */
 
-import type { StorageError } from "../../core/ports.js";
-import { StorageDamage } from "../../core/ports.js";
+import { StorageDamage, type StorageError } from "../../core/ports.js";
 import { NoSqliteError } from "./sqlite-library.js";
 import { markSuspect } from "./suspect-mark.js";
 

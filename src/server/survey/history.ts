@@ -7,8 +7,7 @@ import type { Rates } from "../../api/reports/events.js";
 import type { Second } from "../../api/reports/survey-reports.js";
 import type { NodeId } from "../../core/ports.js";
 import type { Edge } from "../edge/edge.js";
-import type { ReadableMeter } from "../edge/request-sampler.js";
-import { RequestSampler, toThousandths } from "../edge/request-sampler.js";
+import { type ReadableMeter, RequestSampler, toThousandths } from "../edge/request-sampler.js";
 
 export const SECONDS_KEPT = 180;
 const MS_PER_SECOND = 1000;

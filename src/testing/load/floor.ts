@@ -8,8 +8,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { fileURLToPath } from "node:url";
-import type { LoadRequest, OnEnded, Sender } from "./sender.js";
-import { NO_HEDGES } from "./sender.js";
+import { type LoadRequest, NO_HEDGES, type OnEnded, type Sender } from "./sender.js";
 
 const RELAY = fileURLToPath(new URL("./floor-relay.js", import.meta.url));
 const BYTE = Buffer.from("x");

@@ -23,8 +23,7 @@ import { publicNameOf } from "../../ring/generations.js";
 import { READING, withAbleOwners } from "../forwarded-proposal.js";
 import { QueuedTransaction, resumeWaiting } from "./queued-transaction.js";
 import { checkTogether, type LocatedKey, ReadTogether } from "./read-together.js";
-import type { Item } from "./transaction.js";
-import { lastDroppedUs } from "./transaction.js";
+import { type Item, lastDroppedUs } from "./transaction.js";
 import {
   type ReadTogetherOutcome,
   type ReadTogetherRequest,

@@ -8,8 +8,7 @@
 import { type Command, commandRefusal } from "../../../core/cluster-log/state.js";
 import { type CallerWatch, mayBeLate } from "../../edge/caller-watch.js";
 import type { Edge } from "../../edge/edge.js";
-import type { ClusterView } from "../../layout/cluster-view.js";
-import { generationOf } from "../../layout/cluster-view.js";
+import { type ClusterView, generationOf } from "../../layout/cluster-view.js";
 import { conflict, decideForAll, localViewOf } from "../../layout/deciding.js";
 import { DynamoError, invalid } from "../errors.js";
 import { Catalog, type Entry } from "./catalog.js";

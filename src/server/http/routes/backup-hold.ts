@@ -4,8 +4,7 @@
 
 import { createHash } from "node:crypto";
 import { badRequest, quoted } from "../../../api/problem.js";
-import type { HoldReport } from "../../../api/reports/backup-reports.js";
-import { HOLD } from "../../../api/reports/backup-reports.js";
+import { HOLD, type HoldReport } from "../../../api/reports/backup-reports.js";
 import type { HoldOutcome } from "../../../core/node/cluster-hold.js";
 import { flagParameter, type Parameter, type Route, route } from "./route.js";
 

@@ -17,8 +17,7 @@ import {
   isBucketName,
   keyMistake,
 } from "../../../api/address.js";
-import type { KeyQuery } from "../../../api/parameters.js";
-import { sortBytesMax, sortRefusal } from "../../../api/parameters.js";
+import { type KeyQuery, sortBytesMax, sortRefusal } from "../../../api/parameters.js";
 import { limitProblem, Problem, quoted } from "../../../api/problem.js";
 import {
   cellRefusal,

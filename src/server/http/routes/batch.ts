@@ -8,8 +8,7 @@
 
 import type { IncomingHttpHeaders } from "node:http";
 import { BATCH_PATH } from "../../../api/address.js";
-import type { ItemAnswer } from "../../../api/answers.js";
-import { BATCH } from "../../../api/answers.js";
+import { BATCH, type ItemAnswer } from "../../../api/answers.js";
 import { batchSchema } from "../../../api/bodies.js";
 import { BEGAN_PARAMETER, DELETE_OPTION, headerParameter, SENT_PARAMETER } from "../../../api/headers.js";
 import { badRequest, Problem } from "../../../api/problem.js";
@@ -40,8 +39,7 @@ import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { guarded, sendProblem, sendText } from "../server/responses.js";
 import { type MergedOutcome, mergeReads } from "../sibling-answers.js";
 import { type ParsedBatch, parseBatch } from "./batch-request.js";
-import type { DataRoute, HttpCall } from "./data-route.js";
-import { jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
+import { type DataRoute, type HttpCall, jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
 import { deleteOptions } from "./write-key.js";
 
 export const RUN_BATCH: DataRoute<true> = {

@@ -6,8 +6,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ChangeAnswer, ChangePageAnswer } from "../../../api/answers.js";
-import { CHANGE_PAGE } from "../../../api/answers.js";
+import { CHANGE_PAGE, type ChangeAnswer, type ChangePageAnswer } from "../../../api/answers.js";
 import type { KeyQuery } from "../../../api/parameters.js";
 import { badParameter, overloaded, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
@@ -24,8 +23,7 @@ import { FramedRequest } from "../server/framed-call.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { fail, sendProblem, sendText } from "../server/responses.js";
-import type { DataRoute } from "./data-route.js";
-import { DATA_PROBLEMS, jsonAnswer } from "./data-route.js";
+import { DATA_PROBLEMS, type DataRoute, jsonAnswer } from "./data-route.js";
 
 interface ChangesCall {
   readonly edge: HttpEdge;

@@ -4,8 +4,7 @@
 
 import type { IndexAddress } from "../../../api/address.js";
 import { addressJson, BUCKET_NAME_EXPECTED, base64urlDecoded, isBucketName } from "../../../api/address.js";
-import type { FoundAnswer, FoundPageAnswer } from "../../../api/answers.js";
-import { FOUND_PAGE } from "../../../api/answers.js";
+import { FOUND_PAGE, type FoundAnswer, type FoundPageAnswer } from "../../../api/answers.js";
 import { badParameter, badRequest, Problem, quoted } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import { storedJson } from "../../../api/value-json.js";
@@ -20,8 +19,7 @@ import { nearestName } from "../../../util/text.js";
 import { answerText } from "../json-values.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, sendText } from "../server/responses.js";
-import type { DataRoute, HttpCall } from "./data-route.js";
-import { DATA_PROBLEMS, jsonAnswer } from "./data-route.js";
+import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonAnswer } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
 const CHECKSUM_SEED = 0x66696e64;

@@ -4,8 +4,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { base64urlDecoded } from "../../../api/address.js";
-import type { KeyPageAnswer } from "../../../api/answers.js";
-import { KEY_PAGE } from "../../../api/answers.js";
+import { KEY_PAGE, type KeyPageAnswer } from "../../../api/answers.js";
 import { badParameter, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
 import type { ListPosition } from "../../../core/coordinator/list.js";
@@ -14,8 +13,7 @@ import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken, positionIn } from "../../../util/page-token.js";
 import { guarded, sendText } from "../server/responses.js";
-import type { DataRoute, HttpCall } from "./data-route.js";
-import { DATA_PROBLEMS, jsonAnswer } from "./data-route.js";
+import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonAnswer } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
 /** The position in a page token; undefined if `text` is not one of this bucket. */

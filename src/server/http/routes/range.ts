@@ -5,8 +5,7 @@
 
 import type { IncomingHttpHeaders } from "node:http";
 import type { Address } from "../../../api/address.js";
-import type { CellAnswer, CellPageAnswer, DeletedAnswer } from "../../../api/answers.js";
-import { CELL_PAGE, DELETED } from "../../../api/answers.js";
+import { CELL_PAGE, type CellAnswer, type CellPageAnswer, DELETED, type DeletedAnswer } from "../../../api/answers.js";
 import type { KeyQuery } from "../../../api/parameters.js";
 import { badRequest, Problem, quoted } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
@@ -27,8 +26,7 @@ import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, sendProblem, sendText } from "../server/responses.js";
 import { worstProblem } from "./batch.js";
-import type { DataRoute, HttpCall } from "./data-route.js";
-import { DATA_PROBLEMS, jsonAnswer } from "./data-route.js";
+import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonAnswer } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
 export const DELETE_CELLS: DataRoute = {

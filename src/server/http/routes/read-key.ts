@@ -7,10 +7,8 @@
 import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { performance } from "node:perf_hooks";
-import type { Address } from "../../../api/address.js";
-import { addressJson } from "../../../api/address.js";
-import type { EnvelopeAnswer } from "../../../api/answers.js";
-import { ENVELOPE, PROBLEM, SIBLINGS } from "../../../api/answers.js";
+import { type Address, addressJson } from "../../../api/address.js";
+import { ENVELOPE, type EnvelopeAnswer, PROBLEM, SIBLINGS } from "../../../api/answers.js";
 import { viewOfPart } from "../../../api/collection-parts.js";
 import { ENVELOPE_TYPE, headerParameter } from "../../../api/headers.js";
 import type { KeyQuery } from "../../../api/parameters.js";
@@ -44,8 +42,7 @@ import {
   siblingsBody,
   siblingsType,
 } from "../sibling-answers.js";
-import type { DataRoute, HttpCall } from "./data-route.js";
-import { BYTES_SCHEMA, DATA_PROBLEMS, keyAnswer } from "./data-route.js";
+import { BYTES_SCHEMA, DATA_PROBLEMS, type DataRoute, type HttpCall, keyAnswer } from "./data-route.js";
 
 export const GET_VALUE: DataRoute = {
   method: "GET",

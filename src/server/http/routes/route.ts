@@ -13,8 +13,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { ZodType } from "zod";
 import { BUCKET_NAME_EXPECTED, isBucketName, splitTarget } from "../../../api/address.js";
-import type { Json } from "../../../api/json-schemas.js";
-import { COUNT_SCHEMA } from "../../../api/json-schemas.js";
+import { COUNT_SCHEMA, type Json } from "../../../api/json-schemas.js";
 import { badParameter, badRequest, Problem, type ProblemCode, quoted } from "../../../api/problem.js";
 import type { TypeOf } from "../../../api/reports/fields.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";

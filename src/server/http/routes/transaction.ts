@@ -37,8 +37,7 @@ import type { HttpEdge } from "../server/http-edge.js";
 import { lostHeadersRefusal } from "../server/lost-headers.js";
 import { guarded, sendProblem, sendText } from "../server/responses.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
-import type { DataRoute, HttpCall } from "./data-route.js";
-import { jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
+import { type DataRoute, type HttpCall, jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
 import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
 
 const US_PER_MS = 1000;

@@ -8,8 +8,7 @@
 
 import type { IncomingMessage } from "node:http";
 import { hasKeysInBody } from "../../../api/address.js";
-import type { Problem } from "../../../api/problem.js";
-import { PROBLEM_TYPE } from "../../../api/problem.js";
+import { PROBLEM_TYPE, type Problem } from "../../../api/problem.js";
 import { BODY_BYTES_MAX, type ErrorAnswer, errorAnswer, isDynamoRequest, wireErrorOf } from "../../dynamodb/wire.js";
 import { outputOf } from "./answer-batch.js";
 import { FramedAnswer, FramedRequest } from "./framed-call.js";
