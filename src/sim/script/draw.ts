@@ -10,9 +10,8 @@ import type { Level, Limits } from "../../core/config/limits.js";
 import { below, between, fraction, happens, pick, type Random } from "../../util/seeded-random.js";
 import { cellOf, counterCellOf, isCell } from "../cells.js";
 import { SimRandom } from "../random.js";
-import { withAgreedClients } from "./draw-agreed.js";
 import { type DrawnChanges, drawChanges, FIRST_KEY, withCoalescing, withExpiry, withIds } from "./draw-changes.js";
-import { withDrops } from "./draw-drops.js";
+import { withAgreedClients, withDrops, withFeeds, withIndex, withSessions } from "./draw-clients.js";
 import {
   DATACENTER_CUT,
   drawFaults,
@@ -23,12 +22,9 @@ import {
   SECOND_MS,
   stepsOf,
 } from "./draw-faults.js";
-import { withFeeds } from "./draw-feed.js";
-import { withIndex } from "./draw-indexes.js";
 import { LAYOUT_SEEDS_FROM, withLayoutChanges } from "./draw-layouts.js";
 import { drawScrubber, withRottenKeys, withScrubber } from "./draw-rot.js";
 import { withSmallSegments } from "./draw-segments.js";
-import { withSessions } from "./draw-sessions.js";
 import type { NodeTime, Operation, RangeReading, Request, Script, ScriptStep, Shape } from "./script.js";
 import { collectsWithinSeconds, forgetsWithin, withShortLimits } from "./short-limits.js";
 
