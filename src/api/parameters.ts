@@ -1,6 +1,6 @@
 /**
  * The query parameters of requests for data. Each is declared here once, with its text and its schema in /openapi.json,
- * and with its parser. query.ts says which operation takes which.
+ * and with its parser. `PARAMETERS` says which operation takes which.
  */
 
 import { NO_TTL } from "../core/config/bucket-overrides.js";
@@ -82,7 +82,7 @@ export interface QueryParameter {
 const LEVEL_TEXT_SCHEMA = { type: "string", minLength: 1, examples: ["QUORUM", "2"] };
 const LEVEL_BY_NAME: ReadonlyMap<string, Level> = new Map(LEVEL_NAMES.map((name) => [name, name]));
 
-export const READ_LEVEL: QueryParameter = {
+const READ_LEVEL: QueryParameter = {
   name: "r",
   description: `How many replicas must answer: ${READ_LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`r\` is the same.`,
   schema: LEVEL_TEXT_SCHEMA,
@@ -95,7 +95,7 @@ export const READ_LEVEL: QueryParameter = {
   },
 };
 
-export const WRITE_LEVEL: QueryParameter = {
+const WRITE_LEVEL: QueryParameter = {
   name: "w",
   description: `How many replicas must have the write on disk: ${LEVEL_NAMES.join(", ")}, in any case, or a number. Default: the bucket's. \`w\` is the same.`,
   schema: LEVEL_TEXT_SCHEMA,
@@ -123,7 +123,7 @@ function unknownLevel(name: string, levels: readonly string[], value: string, bu
   return badRequest(`${name} takes ${known}, not ${quoted(value)}${remedy}`);
 }
 
-export const TIMEOUT: QueryParameter = {
+const TIMEOUT: QueryParameter = {
   name: "timeout",
   description: "How long the request may take.",
   schema: DURATION_SCHEMA,
@@ -145,7 +145,7 @@ export function timeoutMsOf(text: string, { requestDeadlineMsMax }: Limits): num
   });
 }
 
-export const HEDGE: QueryParameter = {
+const HEDGE: QueryParameter = {
   name: "hedge",
   description: `After how long a spare replica is asked too, because an answer is late: ${HEDGE_EXPECTED}. Default: the bucket's.`,
   schema: { type: "string", examples: ["p95", "10ms", "min(p99,50ms)", "max(p95,5ms)", "tied", "always", "never"] },
@@ -157,7 +157,7 @@ export const HEDGE: QueryParameter = {
   },
 };
 
-export const READ_REPAIR: QueryParameter = {
+const READ_REPAIR: QueryParameter = {
   name: "readRepair",
   description: "never: do not repair replicas that are behind.",
   schema: NEVER_SCHEMA,
@@ -168,7 +168,7 @@ export const READ_REPAIR: QueryParameter = {
   },
 };
 
-export const MERGE: QueryParameter = {
+const MERGE: QueryParameter = {
   name: "merge",
   description: "never: answer siblings as they are, without the bucket's merge function.",
   schema: NEVER_SCHEMA,
@@ -190,7 +190,7 @@ export const VALUES: QueryParameter = {
   },
 };
 
-export const RETURN: QueryParameter = {
+const RETURN: QueryParameter = {
   name: "return",
   description: "minimal: answer 204 without the new value. The header `Prefer: return=minimal` does the same.",
   schema: { type: "string", enum: ["minimal", "representation"] },
@@ -201,7 +201,7 @@ export const RETURN: QueryParameter = {
   },
 };
 
-export const TTL: QueryParameter = {
+const TTL: QueryParameter = {
   name: "ttl",
   description:
     "After how long the value expires. Default: the ttl of the bucket. none: never. keep: when the version in If-Match would have.",
@@ -224,7 +224,7 @@ export const TTL: QueryParameter = {
 };
 
 /** Last-writer-wins trusts stamps: a client that chooses them decides which writes of others are lost. */
-export const STAMP: QueryParameter = {
+const STAMP: QueryParameter = {
   name: "stamp",
   description: "The client's own timestamp, in microseconds since 1970. Only for buckets with clientStamps: true.",
   schema: COUNT_SCHEMA,
@@ -245,7 +245,7 @@ export const STAMP: QueryParameter = {
 };
 
 /** Parses a fencing token, which comes from a lock: see docs/agreement.md. */
-export const FENCE: QueryParameter = {
+const FENCE: QueryParameter = {
   name: "fence",
   description:
     "A fencing token: the write is refused if the key has seen a higher one. Only for buckets with writes: agreed.",
@@ -265,7 +265,7 @@ export const FENCE: QueryParameter = {
  * `repeated` is a parameter and not a header, because an older node refuses an unknown parameter, but would ignore a
  * header and write again.
  */
-export const REPEATED: QueryParameter = {
+const REPEATED: QueryParameter = {
   name: "repeated",
   description:
     "How long after the first attempt of this write, which was not answered, it is sent again. It needs Murmur-Began, and is for registers: others take an Idempotency-Key.",
@@ -298,7 +298,7 @@ export const SEEN: QueryParameter = {
   },
 };
 
-export const HAS: QueryParameter = {
+const HAS: QueryParameter = {
   name: "has",
   description:
     "An element of a set, once for each. The answer is JSON, whose `value` has true or false for each element.",
@@ -306,7 +306,7 @@ export const HAS: QueryParameter = {
   take: (query, element, bucket) => takePart(query, { kind: "has", elements: [element] }, bucket),
 };
 
-export const SIZE: QueryParameter = {
+const SIZE: QueryParameter = {
   name: "size",
   description:
     "true: the answer is JSON, whose `value` is the number of the elements of a set, or of the fields of a map.",
@@ -317,7 +317,7 @@ export const SIZE: QueryParameter = {
   },
 };
 
-export const FIELD: QueryParameter = {
+const FIELD: QueryParameter = {
   name: "field",
   description:
     "The name of a field of a map. The answer is JSON, whose `value` is that of the field, if `found` is true.",
@@ -332,20 +332,20 @@ function takePart(query: KeyQuery, added: CollectionPart, bucket: BucketConfig):
   return undefined;
 }
 
-export const KEYS_LIMIT: QueryParameter = {
+const KEYS_LIMIT: QueryParameter = {
   name: "limit",
   description: "How many keys, cells or changes at most. Default: 100.",
   schema: COUNT_SCHEMA,
   take: (query, value, _bucket, limits) => takeCount(query, value, "listKeysMax", limits),
 };
 
-export const CELLS_LIMIT: QueryParameter = {
+const CELLS_LIMIT: QueryParameter = {
   ...KEYS_LIMIT,
   take: (query, value, _bucket, limits) => takeCount(query, value, "rangeItemsMax", limits),
 };
 
 /** `limit=all` is the same as `clear=true`. Only the second is in /openapi.json, where a limit is a number. */
-export const DELETED_LIMIT: QueryParameter = {
+const DELETED_LIMIT: QueryParameter = {
   ...KEYS_LIMIT,
   take(query, value, bucket, limits) {
     if (value !== "all") return CELLS_LIMIT.take(query, value, bucket, limits);
@@ -355,7 +355,7 @@ export const DELETED_LIMIT: QueryParameter = {
 };
 
 /** A page of changes may be shorter than its limit anyway, so a limit above that of the node is lowered. */
-export const CHANGES_LIMIT: QueryParameter = {
+const CHANGES_LIMIT: QueryParameter = {
   ...KEYS_LIMIT,
   take(query, value, _bucket, limits) {
     if (!/^[1-9]\d{0,15}$/.test(value)) return badRequest(`limit takes a number from 1 on, not ${quoted(value)}`);
@@ -382,7 +382,7 @@ function takeCount(
 }
 
 /** The route checks the page token, because it is tied to the name of the bucket. */
-export const AFTER: QueryParameter = {
+const AFTER: QueryParameter = {
   name: "after",
   description:
     "The `next` of the previous page. A feed also takes `start` (a reset and all keys), and `now` (the default).",
@@ -396,7 +396,7 @@ export const AFTER: QueryParameter = {
 /** The longest wait for changes. Most proxies give up a request that is silent for longer. */
 const WAIT_MS_MAX = 60_000;
 
-export const WAIT: QueryParameter = {
+const WAIT: QueryParameter = {
   name: "wait",
   description: "How long to wait for a first change, up to 60s. Default: do not wait.",
   schema: DURATION_SCHEMA,
@@ -410,7 +410,7 @@ export const WAIT: QueryParameter = {
   },
 };
 
-export const KEY: QueryParameter = {
+const KEY: QueryParameter = {
   name: "key",
   description: "Only the changes of this key, or of its cells.",
   schema: { type: "string", minLength: 1 },
@@ -433,7 +433,7 @@ export const SORT: QueryParameter = {
 };
 
 /** `from` may be one byte longer than a sort key: the `next` of a page is its last sort key and a zero byte. */
-export const FROM: QueryParameter = {
+const FROM: QueryParameter = {
   name: "from",
   description: "The first sort key, or the `next` of the previous page. Default: from the first cell.",
   schema: { type: "string", minLength: 1 },
@@ -443,7 +443,7 @@ export const FROM: QueryParameter = {
   },
 };
 
-export const TO: QueryParameter = {
+const TO: QueryParameter = {
   name: "to",
   description: "The sort key before which the range ends. Default: up to the last cell.",
   schema: { type: "string", minLength: 1 },
@@ -454,7 +454,7 @@ export const TO: QueryParameter = {
 };
 
 /** An empty prefix is the same as none, since each key begins with it. */
-export const PREFIX: QueryParameter = {
+const PREFIX: QueryParameter = {
   name: "prefix",
   description: "Only keys, or cells, whose key or sort key begins with this text. Send it again for each page.",
   schema: { type: "string" },
@@ -465,7 +465,7 @@ export const PREFIX: QueryParameter = {
   },
 };
 
-export const DELETED_PREFIX: QueryParameter = {
+const DELETED_PREFIX: QueryParameter = {
   ...PREFIX,
   take(query, value, bucket, limits) {
     if (value !== "") return PREFIX.take(query, value, bucket, limits);
@@ -486,17 +486,17 @@ export function sortRefusal(sort: Uint8Array, bytesMax: number, name = "sort"): 
   return sort.length > bytesMax ? badParameter(name, ` has ${sort.length} bytes; the limit is ${bytesMax}`) : undefined;
 }
 
-export const REVERSE: QueryParameter = flag(
+const REVERSE: QueryParameter = flag(
   "reverse",
   "isReverse",
   "true: begin with the last cell. `next` is then the `to` of the next page.",
 );
-export const COUNT: QueryParameter = flag(
+const COUNT: QueryParameter = flag(
   "count",
   "isCount",
   "true: answer how many cells there are, and no cells. If there is a `next`, go on from there and add up.",
 );
-export const CLEAR: QueryParameter = flag(
+const CLEAR: QueryParameter = flag(
   "clear",
   "isClear",
   "true: clear the whole range in one write, which leaves no tombstones. Only for cells of the type register, without writes: agreed. `limit=all` is the same.",
@@ -512,7 +512,7 @@ function flag(name: string, field: "isReverse" | "isCount" | "isClear", descript
 }
 
 /** The parameters that say which part of an index is wanted. */
-export const INDEX_BOUNDS: readonly QueryParameter[] = [
+const INDEX_BOUNDS: readonly QueryParameter[] = [
   fieldParameter(
     "equal",
     'The value of the first field as JSON, such as "ada" with its quotes, or 7. Give it again for each further field.',
@@ -547,4 +547,23 @@ function fieldParameter(name: keyof IndexQuery, description: string, schema: Jso
     return undefined;
   };
   return { name, description, schema, take };
+}
+
+export type Operation = "read" | "put" | "post" | "delete" | "list" | "find" | "range" | "range-delete" | "changes";
+
+/** The parameters of each operation, by name. */
+export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, QueryParameter>>> = {
+  read: byName(READ_LEVEL, TIMEOUT, READ_REPAIR, MERGE, HEDGE, SORT, HAS, SIZE, FIELD, SEEN),
+  put: byName(WRITE_LEVEL, TIMEOUT, TTL, STAMP, REPEATED, FENCE, SORT, SEEN),
+  post: byName(WRITE_LEVEL, TIMEOUT, SORT, RETURN, SEEN),
+  delete: byName(WRITE_LEVEL, TIMEOUT, STAMP, REPEATED, FENCE, SORT, SEEN),
+  list: byName(KEYS_LIMIT, AFTER, PREFIX, READ_LEVEL, TIMEOUT, HEDGE),
+  find: byName(...INDEX_BOUNDS, KEYS_LIMIT, AFTER, READ_LEVEL, TIMEOUT, HEDGE, VALUES),
+  range: byName(FROM, TO, PREFIX, REVERSE, COUNT, CELLS_LIMIT, READ_LEVEL, TIMEOUT, READ_REPAIR, HEDGE, VALUES),
+  "range-delete": byName(FROM, TO, DELETED_PREFIX, DELETED_LIMIT, CLEAR, WRITE_LEVEL, TIMEOUT),
+  changes: byName(AFTER, WAIT, PREFIX, KEY, CHANGES_LIMIT, TIMEOUT, MERGE, HEDGE, VALUES),
+};
+
+function byName(...parameters: readonly QueryParameter[]): ReadonlyMap<string, QueryParameter> {
+  return new Map(parameters.map((parameter) => [parameter.name, parameter]));
 }

@@ -9,42 +9,7 @@ import type { BucketConfig } from "../core/config/cluster.js";
 import type { Limits } from "../core/config/limits.js";
 import { nearestName } from "../util/text.js";
 import { decodedQueryText } from "./address.js";
-import {
-  AFTER,
-  CELLS_LIMIT,
-  CHANGES_LIMIT,
-  CLEAR,
-  COUNT,
-  DELETED_LIMIT,
-  DELETED_PREFIX,
-  FENCE,
-  FIELD,
-  FROM,
-  HAS,
-  HEDGE,
-  INDEX_BOUNDS,
-  KEY,
-  KEYS_LIMIT,
-  type KeyQuery,
-  MERGE,
-  PREFIX,
-  type QueryParameter,
-  READ_LEVEL,
-  READ_REPAIR,
-  REPEATED,
-  RETURN,
-  REVERSE,
-  SEEN,
-  SIZE,
-  SORT,
-  STAMP,
-  TIMEOUT,
-  TO,
-  TTL,
-  VALUES,
-  WAIT,
-  WRITE_LEVEL,
-} from "./parameters.js";
+import { type KeyQuery, type Operation, PARAMETERS } from "./parameters.js";
 import { badParameter, badRequest, type Problem, quoted } from "./problem.js";
 
 function isOfRange(operation: string): boolean {
@@ -74,25 +39,6 @@ export function cellRefusal(
     return badParameter(`${place}sort`, ` addresses a cell of a row bucket, and this one is of type ${type}`);
   const all = ALL_CELLS[operation] ?? "";
   return badParameter(`${place}sort`, ` is missing: in this bucket a key has many cells, and sort names one${all}`);
-}
-
-export type Operation = "read" | "put" | "post" | "delete" | "list" | "find" | "range" | "range-delete" | "changes";
-
-/** The parameters of each operation, by name. */
-export const PARAMETERS: Readonly<Record<Operation, ReadonlyMap<string, QueryParameter>>> = {
-  read: byName(READ_LEVEL, TIMEOUT, READ_REPAIR, MERGE, HEDGE, SORT, HAS, SIZE, FIELD, SEEN),
-  put: byName(WRITE_LEVEL, TIMEOUT, TTL, STAMP, REPEATED, FENCE, SORT, SEEN),
-  post: byName(WRITE_LEVEL, TIMEOUT, SORT, RETURN, SEEN),
-  delete: byName(WRITE_LEVEL, TIMEOUT, STAMP, REPEATED, FENCE, SORT, SEEN),
-  list: byName(KEYS_LIMIT, AFTER, PREFIX, READ_LEVEL, TIMEOUT, HEDGE),
-  find: byName(...INDEX_BOUNDS, KEYS_LIMIT, AFTER, READ_LEVEL, TIMEOUT, HEDGE, VALUES),
-  range: byName(FROM, TO, PREFIX, REVERSE, COUNT, CELLS_LIMIT, READ_LEVEL, TIMEOUT, READ_REPAIR, HEDGE, VALUES),
-  "range-delete": byName(FROM, TO, DELETED_PREFIX, DELETED_LIMIT, CLEAR, WRITE_LEVEL, TIMEOUT),
-  changes: byName(AFTER, WAIT, PREFIX, KEY, CHANGES_LIMIT, TIMEOUT, MERGE, HEDGE, VALUES),
-};
-
-function byName(...parameters: readonly QueryParameter[]): ReadonlyMap<string, QueryParameter> {
-  return new Map(parameters.map((parameter) => [parameter.name, parameter]));
 }
 
 /** Names of release 0.1.0 for parameters and fields of a batch, with today's names. Both are accepted. */

@@ -5,13 +5,10 @@
 import { accessSync, constants, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { MurmurError } from "../../client/errors.js";
-import { SeenKeys } from "../../client/sessions/seen-keys.js";
+import { SESSION_TTL_MS, SeenKeys } from "../../client/sessions/seen-keys.js";
 import type { Cluster, ClusterRequest, ClusterResponse } from "../connection/cluster.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
 import { say, shown } from "../output/terminal.js";
-
-/** How long the file remembers a key after the last command on it. */
-const TTL_MS = 3_600_000;
 
 /** Sends a request about a key, within the session if the options name one. */
 export async function askAboutKey(
@@ -46,7 +43,7 @@ function readSession(path: string): SeenKeys {
     const found = statSync(path, { throwIfNoEntry: false });
     if (path === "" || found?.isFile() === false) throw new Error("it is not a file");
     accessSync(dirname(path), constants.W_OK);
-    return new SeenKeys(found === undefined ? "" : readFileSync(path, "utf8").trim(), TTL_MS, Date.now);
+    return new SeenKeys(found === undefined ? "" : readFileSync(path, "utf8").trim(), SESSION_TTL_MS, Date.now);
   } catch (error) {
     const trouble =
       error instanceof MurmurError

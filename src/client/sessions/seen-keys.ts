@@ -36,6 +36,8 @@ export interface SessionCall {
   onAnswered(seen: string): void;
 }
 
+/** How long a session remembers a key after its last call on it, unless its caller sets that. */
+export const SESSION_TTL_MS = 3_600_000;
 const KEYS_MAX = 10_000;
 /** The bytes of the keys in a token. That is room for 31 registers. */
 const TOKEN_KEY_BYTES_MAX = 1024;

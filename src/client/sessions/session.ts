@@ -14,11 +14,10 @@ import { checkBucketOptions, checkOptions } from "../option-checks.js";
 import type { SchemaOptions } from "../options.js";
 import { SchemaBucket } from "../schema.js";
 import type { ClientParts, InSession } from "../shared.js";
-import { SeenKeys } from "./seen-keys.js";
+import { SESSION_TTL_MS, SeenKeys } from "./seen-keys.js";
 import { SESSION_CALLS, type Session, type SessionBucket, type SessionOptions } from "./types.js";
 
-const TTL_MS = 3_600_000;
-const TTL_MS_MAX = 365 * 24 * TTL_MS;
+const TTL_MS_MAX = 365 * 24 * 3_600_000;
 
 /** Batches and transactions refuse these by name: they would leave the session without a sign. */
 export const SESSION_BUCKETS = new WeakSet<object>();
@@ -66,7 +65,7 @@ export class ClientSession implements Session {
   }
 }
 
-function ttlMsOf({ ttl = TTL_MS }: SessionOptions): number {
+function ttlMsOf({ ttl = SESSION_TTL_MS }: SessionOptions): number {
   const ttlMs = typeof ttl === "string" ? parseDurationMs(ttl) : ttl;
   if (typeof ttlMs === "number" && ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return ttlMs;
   throw badRequest(`session: ttl takes a duration such as '10m', or milliseconds, up to a year, not ${shown(ttl)}`);

@@ -2,9 +2,9 @@
  * A client sends the same parameters with request after request, so the routes of single keys parse them once.
  */
 
-import { type KeyQuery, SEEN } from "../../api/parameters.js";
+import { type KeyQuery, type Operation, SEEN } from "../../api/parameters.js";
 import { Problem } from "../../api/problem.js";
-import { type Operation, parseQuery } from "../../api/query.js";
+import { parseQuery } from "../../api/query.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import type { Limits } from "../../core/config/limits.js";
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import fc from "fast-check";
+import { type Operation, PARAMETERS } from "../../../src/api/parameters.js";
 import { PROBLEMS } from "../../../src/api/problem.js";
-import { type Operation, PARAMETERS } from "../../../src/api/query.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";
 import { Described, type Description } from "./described.js";

@@ -17,17 +17,9 @@ import {
   isBucketName,
   keyMistake,
 } from "../../../api/address.js";
-import { type KeyQuery, sortBytesMax, sortRefusal } from "../../../api/parameters.js";
+import { type KeyQuery, type Operation, PARAMETERS, sortBytesMax, sortRefusal } from "../../../api/parameters.js";
 import { limitProblem, Problem, quoted } from "../../../api/problem.js";
-import {
-  cellRefusal,
-  defaultQuery,
-  FORMER_NAMES,
-  inWordsOf,
-  LEVEL_PARAMETER,
-  type Operation,
-  PARAMETERS,
-} from "../../../api/query.js";
+import { cellRefusal, defaultQuery, FORMER_NAMES, inWordsOf, LEVEL_PARAMETER } from "../../../api/query.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { BatchRequest } from "../../../core/coordinator/batch.js";
 import type { ReadRequest, WriteRequest } from "../../../core/coordinator/coordinator.js";

@@ -6,8 +6,8 @@
 import type { ZodType } from "zod";
 import type { Address } from "../../../api/address.js";
 import type { Json } from "../../../api/json-schemas.js";
+import type { Operation } from "../../../api/parameters.js";
 import type { Problem, ProblemCode } from "../../../api/problem.js";
-import type { Operation } from "../../../api/query.js";
 import type { Limits } from "../../../core/config/limits.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
@@ -42,7 +42,7 @@ export interface DataRoute<Place = Address> {
   /** The name of the operation in generated clients. */
   readonly name: string;
   readonly summary: string;
-  /** The operation in api/query.ts whose parameters it takes. */
+  /** The operation in api/parameters.ts whose parameters it takes. */
   readonly query?: Operation;
   readonly headers?: readonly Json[];
   body?(limits: Limits): { readonly description: string; readonly types: BodyTypes };
