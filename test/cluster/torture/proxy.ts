@@ -115,8 +115,8 @@ export class Wire {
   /** Resets all connections at both ends, as a firewall that lost its table does. */
   reset(): void {
     for (const { near, far } of this.connections) {
-      near.resetAndDestroy();
-      far?.resetAndDestroy();
+      // A socket that is being shut down cannot be reset. Node.js then never closes it, and the process never exits.
+      for (const socket of [near, far]) socket?.[socket.writableEnded ? "destroy" : "resetAndDestroy"]();
     }
   }
 
