@@ -3,8 +3,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { SeenKeys } from "../../src/client/sessions/seen-keys.js";
-import { type Context, contextUpTo, includes } from "../../src/core/crdt/causal-context.js";
-import { ALL_OWNERS, ALL_OWNERS_TEXT, joinSeen, parseSeen, type Seen, seenText } from "../../src/core/crdt/seen.js";
+import { contextText } from "../../src/api/value-json.js";
+import { type Context, contextUpTo, EMPTY_CONTEXT, includes } from "../../src/core/crdt/causal-context.js";
+import {
+  ALL_OWNERS,
+  ALL_OWNERS_TEXT,
+  joinSeen,
+  parseSeen,
+  type Seen,
+  seenText,
+  seenTextOfRegister,
+} from "../../src/core/crdt/seen.js";
 import "../seed.js";
 
 const HOUR_MS = 3_600_000;
@@ -26,14 +35,14 @@ test("a token carries the newest keys, and stands for all owners of the others",
   keys.begin(at(-1)).onAnswered("");
   assert.equal(keys.token(), "", "a key without a value takes no room");
   use(keys, 0, 1);
-  assert.ok(keys.token().length <= 52);
+  assert.ok(keys.token().length <= 54);
   use(keys, 1, 100);
   const next = open(keys.token());
   const seen = Array.from({ length: 100 }, (_, key) => next.begin(at(key)).seen);
-  assert.deepEqual(seen.slice(0, 69), Array(69).fill(ALL_OWNERS_TEXT));
+  assert.deepEqual(seen.slice(0, 70), Array(70).fill(ALL_OWNERS_TEXT));
   assert.deepEqual(
-    seen.slice(69),
-    Array.from({ length: 31 }, (_, index) => stamped(70 + index)),
+    seen.slice(70),
+    Array.from({ length: 30 }, (_, index) => stamped(71 + index)),
   );
   assert.equal(keys.begin(at(0)).seen, stamped(1), "the session itself still has all");
 });
@@ -104,4 +113,11 @@ test("whatever the order in which calls end and keys are evicted, a call sends a
     }
   });
   fc.assert(property, { numRuns: 60 });
+});
+
+test("the context of a register gives the text that a node would have answered", () => {
+  for (const context of [EMPTY_CONTEXT, contextUpTo({ timeUs: 2 ** 51 + 1, actor: 2n ** 64n - 3n })]) {
+    const text = contextText({ bucket: "b", key: Uint8Array.of(1) }, context);
+    assert.equal(seenTextOfRegister(text), seenText(context));
+  }
 });

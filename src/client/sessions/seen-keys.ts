@@ -39,7 +39,7 @@ export interface SessionCall {
 /** How long a session remembers a key after its last call on it, unless its caller sets that. */
 export const SESSION_TTL_MS = 3_600_000;
 const KEYS_MAX = 10_000;
-/** The bytes of the keys in a token. That is room for 31 registers. */
+/** The bytes of the keys in a token. That is room for 30 registers. */
 const TOKEN_KEY_BYTES_MAX = 1024;
 const FILTER_BITS = 4096;
 /** A busy session fills one filter while the other one waits for its end. */
@@ -141,8 +141,12 @@ export class SeenKeys {
     const untilMs = Math.max(Math.ceil(nowMs + this.ttlMs), present?.untilMs ?? 0);
     // Calls under way tell a change by a new object. Two answers `ALL_OWNERS` may stand for different states.
     const isSame = present?.seen === seen && seen !== ALL_OWNERS_TEXT && present.untilMs > nowMs;
+    // To move a key to the end costs more than all else here, so a busy one is moved once a second.
+    const isMoved = !isSame || Math.floor(untilMs / 1000) !== Math.floor(present.untilMs / 1000);
+    if (isSame) present.untilMs = untilMs;
+    if (!isMoved) return;
     keys.delete(hash);
-    keys.set(hash, isSame ? Object.assign(present, { untilMs }) : { seen, untilMs });
+    keys.set(hash, isSame ? present : { seen, untilMs });
     if (present !== undefined) return;
     for (const [oldest, remembered] of keys) {
       if (keys.size <= this.keysMax && remembered.untilMs > nowMs) break;

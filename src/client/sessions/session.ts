@@ -2,7 +2,7 @@
  * The class behind `db.session()`. Its buckets are ordinary ones, whose requests also say what the session has seen.
  */
 
-import { ALL_OWNERS_TEXT, seenTextOfContext } from "../../core/crdt/seen.js";
+import { ALL_OWNERS_TEXT, seenTextOfRegister } from "../../core/crdt/seen.js";
 import { parseDurationMs } from "../../util/text.js";
 import { levelsOf } from "../arguments.js";
 import { ClientBucket } from "../bucket.js";
@@ -56,8 +56,8 @@ export class ClientSession implements Session {
   private begin(address: Address): InSession {
     const call = this.keys.begin(address);
     const onAnswer = ({ headers, replicas }: HttpAnswer) => {
-      // A direct answer has no such header, and is given only if its context is all that the session has now seen.
-      const ifAbsent = () => (replicas ? seenTextOfContext(String(headers["murmur-context"])) : ALL_OWNERS_TEXT);
+      // A direct answer has no such header, and is given only if the context of its register is all that the session has now seen.
+      const ifAbsent = () => (replicas ? seenTextOfRegister(String(headers["murmur-context"])) : ALL_OWNERS_TEXT);
       call.onAnswered((headers["murmur-seen"] as string | undefined) ?? ifAbsent());
       if (headers["murmur-reset"] !== undefined) this.options.onReset?.({ ...address, sort: address.sort });
     };

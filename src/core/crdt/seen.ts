@@ -5,15 +5,14 @@
  * It is a causal context, but it never says what a write replaces. So it has a format of its own, and neither is accepted
  * in place of the other. As text it is base64url:
  *
- *     (empty)                                     nothing was seen
- *     4 | context, as `encodeContext` writes it
- *     5                                           `ALL_OWNERS`
+ *     (empty)                                         nothing was seen
+ *     4 | 0 | context, as `encodeContext` writes it
+ *     5                                               `ALL_OWNERS`
  */
 
 import {
   type Context,
   decodeContext,
-  decodeContextToken,
   EMPTY_CONTEXT,
   encodeContext,
   includes,
@@ -32,32 +31,41 @@ const WITH_CONTEXT = 4;
 const WITHOUT_CONTEXT = 5;
 const STAMPS_MAX = 32;
 /** The length of the text for a context with the most stamps. */
-const CHARACTERS_MAX = Math.ceil(((4 + 16 * STAMPS_MAX) * 4) / 3);
+const CHARACTERS_MAX = Math.ceil(((5 + 16 * STAMPS_MAX) * 4) / 3);
 
 export const ALL_OWNERS_TEXT: string = seenText(ALL_OWNERS);
 
 export function seenText(seen: Seen): string {
   if (seen === ALL_OWNERS || seen.vector.length + seen.dots.length > STAMPS_MAX) return textOf([WITHOUT_CONTEXT]);
-  return isEmptyContext(seen) ? "" : textOf([WITH_CONTEXT, ...encodeContext(seen)]);
+  return isEmptyContext(seen) ? "" : textOf([WITH_CONTEXT, 0, ...encodeContext(seen)]);
 }
 
 function textOf(bytes: readonly number[]): string {
   return Buffer.from(bytes).toString("base64url");
 }
 
-/** The text for a context as clients get it in `Murmur-Context`. */
-export function seenTextOfContext(contextText: string): string {
-  return seenText(decodeContextToken(Buffer.from(contextText, "base64url")) ?? ALL_OWNERS);
+const VECTOR_HEAD = textOf([WITH_CONTEXT, 0, ...encodeContext(EMPTY_CONTEXT)]);
+/** The characters of a context's token before its stamps. */
+const TOKEN_HEAD_CHARACTERS = 8;
+
+/**
+ * The text for the context of a register, as clients get it in `Murmur-Context`. In both texts the stamp begins with a
+ * character of its own, thanks to the zero byte. So the most frequent answers need no decoding.
+ */
+export function seenTextOfRegister(contextText: string): string {
+  const stamp = contextText.slice(TOKEN_HEAD_CHARACTERS);
+  return stamp && VECTOR_HEAD + stamp;
 }
 
-/** Returns undefined for a text that `seenText` cannot have written. */
+/** Returns undefined for a text that is not of `seenText`. */
 export function parseSeen(text: string): Seen | undefined {
   if (text === "") return EMPTY_CONTEXT;
   if (text === ALL_OWNERS_TEXT) return ALL_OWNERS;
   if (text.length > CHARACTERS_MAX) return undefined;
   const bytes = Buffer.from(text, "base64url");
-  const isWhole = bytes[0] === WITH_CONTEXT && bytes.toString("base64url") === text;
-  return isWhole ? decodeContext(bytes.subarray(1)) : undefined;
+  // The decoder skips characters that it does not know.
+  const isWhole = bytes[0] === WITH_CONTEXT && bytes[1] === 0 && Math.ceil((bytes.length * 4) / 3) === text.length;
+  return isWhole ? decodeContext(bytes.subarray(2)) : undefined;
 }
 
 export function joinSeen(a: Seen, b: Seen): Seen {

@@ -10,7 +10,7 @@ import type { Limits } from "../../core/config/limits.js";
 
 type Parsed = Readonly<KeyQuery> | Problem;
 
-const SEEN_VALUE = /^((?:[^&]*&)*?seen=)([\w-]*)(?:&|$)/;
+const SEEN_START = `${SEEN.name}=`;
 
 /** Returns a parser that remembers its last result. Changed settings are new objects, so they take effect at once. */
 export function rememberingParser(
@@ -24,11 +24,11 @@ export function rememberingParser(
     return last.parsed;
   };
   return (text, bucket, limits) => {
-    // The requests of a session differ in this one value.
-    const found = text.includes("seen=") ? SEEN_VALUE.exec(text) : null;
-    if (found === null) return parse(text, bucket, limits);
-    const [, before = "", value = ""] = found;
-    const others = parse(before + text.slice(before.length + value.length), bucket, limits);
+    // The requests of a session differ in this one value, which the client puts first.
+    const end = text.startsWith(SEEN_START) ? text.indexOf("&") : -1;
+    if (end < 0 || text.includes("%")) return parse(text, bucket, limits);
+    const value = text.slice(SEEN_START.length, end);
+    const others = parse(SEEN_START + text.slice(end), bucket, limits);
     if (others instanceof Problem) return others;
     const query = { ...others };
     return SEEN.take(query, value, bucket, limits)?.about({ parameter: SEEN.name }) ?? query;
