@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { SeenKeys } from "../../src/client/sessions/seen-keys.js";
 import { contextText } from "../../src/api/value-json.js";
+import { SeenKeys } from "../../src/client/sessions/seen-keys.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT, includes } from "../../src/core/crdt/causal-context.js";
 import {
   ALL_OWNERS,
