@@ -33,6 +33,9 @@ import { encodeInPlace, encodeValue, expiryOf, innerValue, plainOf, severalOf, s
 /** Under this name `murmur import` gives a key that is not text, in base64url. The write's `key` is empty then. */
 export const KEY64: unique symbol = Symbol("key64");
 
+/** A batch with more items would hold up the requests for single keys if it shared their connection. */
+export const SMALL_BATCH_ITEMS_MAX = 32;
+
 export interface BinaryKey {
   readonly [KEY64]?: string | undefined;
 }
@@ -161,6 +164,7 @@ export function batchOf(
     headers: takesLatest && writes.some(isDelete) ? ["Murmur-Delete", "latest"] : [],
     clock: writes.every(mayBeRepeated) && !writes.every(isIdempotent) ? shared.clock : undefined,
     isWrite: writes.length > 0,
+    isSmall: addresses.length <= SMALL_BATCH_ITEMS_MAX,
     isIdempotent: writes.every(isIdempotent),
     owners: first === undefined ? [] : shared.knownNodes.ownersOf(first.bucket, first.key),
   };

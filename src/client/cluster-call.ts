@@ -23,7 +23,7 @@ export interface JsonCall extends Partial<Pick<Call, "isIdempotent" | "clock" | 
   /** Further headers, as names and values in turn. */
   readonly headers?: readonly string[];
   readonly isWrite: boolean;
-  readonly isSmallPage?: HttpRequest["isSmallPage"];
+  readonly isSmall?: HttpRequest["isSmall"];
   readonly isForFeed?: HttpRequest["isForFeed"];
   /** Whether the query has a parameter that came with release 0.3.0. A node that refuses it is passed over. */
   readonly hasNewParameter?: boolean;
@@ -52,7 +52,7 @@ export function askAny(shared: ClientParts, call: JsonCall, bounds: CallBounds):
         path: call.path(timeoutMs),
         headers: [...headers, ...ofBody],
         body,
-        isSmallPage: call.isSmallPage,
+        isSmall: call.isSmall,
         isForFeed: call.isForFeed,
       };
     };

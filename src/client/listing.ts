@@ -340,8 +340,8 @@ function askForCells(
   const path = (timeoutMs: number) => `${partitionPath(bucket, key)}?${query}&timeout=${timeoutMs}ms`;
   const owners = shared.knownNodes.ownersOf(bucket, key);
   const hasNewParameter = Boolean(prefix || page.reverse || page.count || page.clear);
-  const isSmallPage = !isWrite && isSmallLimit(page.limit);
-  return askAny(shared, { method, path, isWrite, owners, hasNewParameter, isSmallPage }, options);
+  const isSmall = !isWrite && isSmallLimit(page.limit);
+  return askAny(shared, { method, path, isWrite, owners, hasNewParameter, isSmall }, options);
 }
 
 export function isSmallLimit(limit: number | undefined): boolean {

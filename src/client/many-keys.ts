@@ -1,7 +1,7 @@
 /**
  * `getMany` and `entries`: reads of any number of keys, in batches that keep to the limits of the nodes.
  */
-import { batchOf } from "./batch.js";
+import { batchOf, SMALL_BATCH_ITEMS_MAX } from "./batch.js";
 import type { BatchOptions, BatchRead, BatchReadResult } from "./batch-types.js";
 import { closable } from "./closable.js";
 import { askAny, countdown, type JsonCall, learnBuckets } from "./cluster-call.js";
@@ -9,19 +9,45 @@ import { badRequest, MurmurError } from "./errors.js";
 import { allCells, pagesOfKeys, untilAborted } from "./listing.js";
 import { checkOptions } from "./option-checks.js";
 import type { Abort, EntriesOptions, Entry, GetManyOptions, GetManyResult, KeyList } from "./options.js";
+import type { PlainBucket } from "./plain-gets.js";
 import { isTransient } from "./retry.js";
 import type { ClientParts } from "./shared.js";
 import { checkedKeys } from "./transactions/items.js";
 
+/** Each plain get counts as a call, and a batch as one. So a busy client sends batches, and stays within its limit. */
+const PLAIN_SHARE_OF_LIMIT = 1 / 8;
+
+/** With `plain`, a few keys of registers are read by plain gets, which cost less than a batch and go to their own replicas. */
 export async function getMany<Value>(
   shared: ClientParts,
   bucket: string,
   keys: KeyList,
   options: GetManyOptions,
+  plain?: PlainBucket,
 ): Promise<GetManyResult<Value>[]> {
   checkOptions("getMany", options);
   if (!Array.isArray(keys)) throw badRequest("getMany takes a list of keys, such as ['ada', 'eve']");
   const addresses = checkedKeys(bucket, keys, "getMany");
+  const hasRoom = shared.underWay.size + keys.length <= PLAIN_SHARE_OF_LIMIT * shared.limits.requestsPendingMax;
+  const mayBePlain = plain !== undefined && hasRoom && keys.length <= SMALL_BATCH_ITEMS_MAX;
+  const gets = addresses.map(({ key, sort }) =>
+    mayBePlain && sort === undefined ? shared.plainGets.begin(plain, key, options) : undefined,
+  );
+  const others = addresses.filter((_, index) => gets[index] === undefined);
+  const [batched, found] = await Promise.all([readInBatches<Value>(shared, others, options), Promise.all(gets)]);
+  const ofOthers = batched.values();
+  return found.map((result) => {
+    if (result === undefined) return ofOthers.next().value as GetManyResult<Value>;
+    const { replicas: _, ...rest } = result;
+    return rest as GetManyResult<Value>;
+  });
+}
+
+async function readInBatches<Value>(
+  shared: ClientParts,
+  addresses: readonly BatchRead[],
+  options: GetManyOptions,
+): Promise<GetManyResult<Value>[]> {
   const { consistency, r, hedge, readRepair, mend, merge, single, signal } = options;
   const settings = { consistency, r, hedge, readRepair, mend, merge, single, signal };
   const leftMs = countdown(shared, options.timeoutMs);

@@ -1,5 +1,7 @@
 /** The ordinary calls of the client take the direct path of a real node. */
 import assert from "node:assert/strict";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import type { ClientRequest } from "node:http";
 import { after, before, test } from "node:test";
 import { ClosedError, MurmurClient } from "../../src/client/client.js";
 import { CALL_END } from "../../src/client/tracing/channels.js";
@@ -73,4 +75,39 @@ test("plain gets count toward the client's limit, and end when it is closed", as
   const [first, , third] = (await gets).map((each) => (each.status === "rejected" ? each.reason : undefined));
   assert.ok(first instanceof ClosedError && !first.mayHaveApplied);
   assert.equal(third?.code, "overloaded");
+});
+
+test("getMany reads a few registers directly, with the results that a batch gives", async () => {
+  const bucket = node.db.bucket("short");
+  await Promise.all([bucket.put("json", { n: 1 }), bucket.put("bytes", Uint8Array.of(0, 255), { ttl: "none" })]);
+  const keys = ["json", "none", "bytes", "json"];
+  const batched = await bucket.getMany(keys, { hedge: "never" });
+  await becomeDirect(4, async () => assert.deepEqual(await bucket.getMany(keys), batched));
+  await becomeDirect(0, async () => assert.equal((await bucket.getMany(Array(33).fill("json"))).length, 33));
+  await assert.rejects(bucket.getMany(keys, { consistency: "THREE" }), { code: "bad-request", message: /has only 1/ });
+  await assert.rejects(bucket.getMany(["json", { key: "json", sort: "1" }]), { code: "bad-request" });
+});
+
+test("a client at its limit has as many calls of getMany under way as of get", async (context) => {
+  const db = new MurmurClient({ nodes: [node.url], timeoutMs: 30_000, limits: { requestsPendingMax: 16 } });
+  context.after(() => db.close());
+  const getMany = () => db.bucket("short").getMany(["a", "b"]);
+  await becomeDirect(2, async () => void (await getMany()));
+  assert.equal((await Promise.all(Array.from({ length: 15 }, getMany))).length, 15);
+});
+
+test("a small batch goes in a frame, and a large one over HTTP", async (context) => {
+  let overHttp = 0;
+  const onRequest = ({ request }: { request: ClientRequest }) => void (request.path === "/v1/batch" && overHttp++);
+  subscribe("http.client.request.start", onRequest as never);
+  context.after(() => unsubscribe("http.client.request.start", onRequest as never));
+  const httpRequestsFor = async (items: number) => {
+    overHttp = 0;
+    const writes = Array.from({ length: items }, (_, index) => ({ bucket: "short", key: `w${index}`, value: items }));
+    assert.ok((await node.db.batch({ writes })).writes.every(({ ok }) => ok));
+    return overHttp;
+  };
+  await eventually(async () => (await httpRequestsFor(32)) === 0);
+  assert.equal((await node.db.bucket("short").get("w31")).value, 32);
+  assert.equal(await httpRequestsFor(33), 1);
 });

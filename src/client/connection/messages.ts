@@ -15,8 +15,8 @@ export interface HttpRequest {
   readonly body: Uint8Array | undefined;
   /** What its path says, if it is a get, put or delete of a register, which a node may serve on its direct path. */
   readonly keyed?: KeyedTarget | undefined;
-  /** Whether it asks for a page of so few items that it may share the connection of the requests for single keys. */
-  readonly isSmallPage?: boolean | undefined;
+  /** Whether it is a page or a batch of so few items that it may share the connection of the requests for single keys. */
+  readonly isSmall?: boolean | undefined;
   /** Whether a reader of a feed or a watch sends it. These have connections of their own. */
   readonly isForFeed?: boolean | undefined;
 }
