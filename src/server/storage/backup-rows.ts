@@ -17,11 +17,12 @@
  */
 import { type Row, type Storage, StorageDamage } from "../../core/ports.js";
 import { bucketOfRow, isSoundRecord, keyOfRow, ownKey, positionAfter, SPACE } from "../../core/replica/rows.js";
-import { readSlice } from "../../core/replica/slice.js";
+import { readSlice, type Slice } from "../../core/replica/slice.js";
 import { asBuffer, compareBytes, equalBytes } from "../../util/bytes.js";
 import { DIGEST_BYTES } from "../../util/hash.js";
 import { errorCode } from "./errors.js";
 import { type Connection, connectReader, writeStore } from "./open.js";
+import { WalkAhead } from "./read-ahead/walk-ahead.js";
 import { Table } from "./table.js";
 
 /** A damaged row. The key is in base64, because it may be any bytes. */
@@ -86,18 +87,23 @@ export function copyChanges(store: string, onSnapshot: (snapshot: Pick<Storage, 
     // Takes a snapshot, because the node may write meanwhile.
     const table = new Table(from as Connection);
     table.open();
-    return copySnapshot(from as Connection, onSnapshot({ durable: (key) => table.get(key) }));
+    const ahead = new WalkAhead(from as Connection);
+    try {
+      return copySnapshot(from as Connection, ahead, onSnapshot({ durable: (key) => table.get(key) }));
+    } finally {
+      ahead.end();
+    }
   });
 }
 
-function copySnapshot(from: Connection, { files: earlier, target }: CopyPlan): CopyCounts {
+function copySnapshot(from: Connection, ahead: WalkAhead, { files: earlier, target }: CopyPlan): CopyCounts {
   const isFull = earlier.length === 0;
   return withReaders(earlier, (files) => {
     const table = new Table(from, isFull ? "value" : DIGEST);
     const known = new Cursor(newest(files.map((file) => rowsIn(new Table(file, DIGEST)))));
     return writeStore(target, "DELETE", (to) => {
       const copy = new CheckedWriter(to);
-      for (const item of walk(table)) {
+      for (const item of walk(table, ahead)) {
         if ("to" in item) {
           copy.gaps++;
           known.passTo(item.from, (key) => copy.remove(key));
@@ -214,10 +220,11 @@ function openReader(file: string): Connection {
 }
 
 /** All rows but those of the hash trees, in order, and the gaps between them. */
-function* walk(table: Table): Generator<Row | Gap> {
+function* walk(table: Table, ahead?: WalkAhead): Generator<Row | Gap> {
   for (const { from, to } of SPACES) {
     for (let next: Uint8Array | undefined = from; next !== undefined; ) {
-      const slice = readSlice(table, next, to, STEP);
+      const read: () => Slice = readSlice.bind(undefined, table, next, to, STEP);
+      const slice = ahead?.step(to, read) ?? read();
       if (slice.gapFrom !== undefined || slice.hasDisorder) yield { from: slice.gapFrom ?? next, to: slice.next ?? to };
       yield* slice.rows;
       next = slice.next;

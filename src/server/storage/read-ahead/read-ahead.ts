@@ -23,7 +23,7 @@ const LOST_MS = 100;
 /** After a thread has failed, no other one starts for so long. */
 const RETRY_MS = 60_000;
 
-const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url), checkSameSqlite);
+export const THREAD: ThreadFile = new ThreadFile(new URL("./worker.js", import.meta.url), checkSameSqlite);
 
 /** A caller that waits for some reads. */
 interface Waiter {

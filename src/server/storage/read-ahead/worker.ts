@@ -13,6 +13,8 @@ export interface ThreadData {
   readonly file: string;
   /** Keeps this thread out of the last pass of a checkpoint: see gate.ts. */
   readonly gate: Int32Array;
+  /** Whether orders get no answers, because their sender is too busy to take them (walk-ahead.ts). */
+  readonly isSilent?: boolean;
 }
 
 interface ThreadScan {
@@ -34,7 +36,7 @@ const CACHE_KIB = 256;
 
 const port = parentPort;
 assert(port !== null, "this file runs as a worker thread of the storage");
-const { file, gate } = workerData as ThreadData;
+const { file, gate, isSilent } = workerData as ThreadData;
 const connection = connectReader(file);
 connection.pragma(`cache_size = -${CACHE_KIB}`);
 const table = new Table(connection);
@@ -77,8 +79,11 @@ function waitOf(read: ThreadRead): number {
 }
 
 port.on("message", (order: ThreadOrder) => {
-  if (order !== "end") return port.postMessage(order.reduce((sum, read) => sum + waitOf(read), 0));
-  connection.close();
-  port.close();
+  if (order === "end") {
+    connection.close();
+    return port.close();
+  }
+  const waitedMs = order.reduce((sum, read) => sum + waitOf(read), 0);
+  if (!isSilent) port.postMessage(waitedMs);
 });
 port.postMessage(0);
