@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster } from "../../src/cli/connection/cluster.js";
 import { askAboutKey } from "../../src/cli/keys/session-file.js";
+import { ALL_OWNERS_TEXT } from "../../src/core/crdt/seen.js";
 import { type OneNode, startOneNode } from "../one-node.js";
 import { FakeNode, murmur, reply, temporaryFolder } from "./harness.js";
 
@@ -97,4 +98,15 @@ test("a node that is behind or too old ends the command with 4, and the session 
   const request = { method: "GET", path: "/v1/buckets/plain/keys/kept" } as const;
   const mixed = new Cluster([fake.url, node.url], 30_000);
   assert.equal(String((await askAboutKey(mixed, "plain", "kept", { sessionFile: file }, request)).body), "v");
+});
+
+test("behind a proxy that removes Murmur-Seen, the next read asks all replicas", async (context) => {
+  const proxy = await FakeNode.start();
+  context.after(() => proxy.stop());
+  proxy.instead = (_, response) => reply(response, 200, { v: 1 });
+  const file = newFile();
+  for (const expected of ["", ALL_OWNERS_TEXT]) {
+    await run("get plain k", file, proxy.url);
+    assert.equal(proxy.last.query.get("seen"), expected);
+  }
 });

@@ -61,7 +61,7 @@ export interface ClusterResponse {
   readonly status: number;
   readonly body: Buffer;
   readonly elapsedMs: number;
-  header(name: string): string;
+  header(name: string, ifAbsent?: string): string;
 }
 
 /** A node waits for its replicas until the deadline of a request. After this much more it counts as silent. */
@@ -402,7 +402,7 @@ function answerOf(url: string, response: AxiosResponse<Buffer>, elapsedMs: numbe
     status: response.status,
     body: response.data,
     elapsedMs,
-    header: (name) => String(response.headers[name] ?? ""),
+    header: (name, ifAbsent = "") => String(response.headers[name] ?? ifAbsent),
   };
 }
 

@@ -6,6 +6,7 @@ import { accessSync, constants, readFileSync, renameSync, statSync, writeFileSyn
 import { dirname } from "node:path";
 import { MurmurError } from "../../client/errors.js";
 import { SESSION_TTL_MS, SeenKeys } from "../../client/sessions/seen-keys.js";
+import { ALL_OWNERS_TEXT } from "../../core/crdt/seen.js";
 import type { Cluster, ClusterRequest, ClusterResponse } from "../connection/cluster.js";
 import { CommandFailure, EXIT, usage } from "../exit.js";
 import { say, shown } from "../output/terminal.js";
@@ -22,11 +23,11 @@ export async function askAboutKey(
   const keys = readSession(sessionFile);
   const call = keys.begin({ bucket, key, sort });
   const answer = await cluster.ask({ ...request, query: { ...request.query, seen: call.seen } });
-  const seen = answer.header("murmur-seen");
   const { reset } = factsOf(answer);
   // A failed request leaves the session as it is. A key that is not found has the status 404.
-  if (answer.status > 300 && seen === "" && !reset) return answer;
-  call.onAnswered(seen);
+  if (answer.status > 300 && answer.header("murmur-seen") === "" && !reset) return answer;
+  // If a proxy has removed the header, the next read must ask all replicas.
+  call.onAnswered(answer.header("murmur-seen", ALL_OWNERS_TEXT));
   saveSession(sessionFile, keys.token());
   if (reset) say(`${bucket}/${shown(key)}: reset: no replica has what this session had seen of it any more`);
   return answer;
