@@ -128,6 +128,13 @@ test("a register's write needs no replica with the earlier one, and wins althoug
   assert.equal(said(read(other, "n3", written(other, "n2", { kind: "delete" }, seen).seen)), "nothing");
 });
 
+test("a register's write wins over one of the same millisecond that its coordinator has never seen", () => {
+  const cluster = clusterOf();
+  const timeUs = Math.floor(cluster.clock.wallMs()) * 1000;
+  const { context } = written(cluster, "n2", putOf("second"), contextUpTo({ timeUs, actor: 2n ** 63n }));
+  assert.ok(highestTimeUs(context) > timeUs);
+});
+
 test("a forged time moves no clock, and ends in a reset", () => {
   const cluster = clusterOf();
   const forged = contextUpTo({ timeUs: 2 ** 52, actor: 7n });

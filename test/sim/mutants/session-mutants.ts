@@ -36,4 +36,10 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     edits: [{ file: SESSIONS, find: "follows: isKnown ? found : undefined", replace: "follows: undefined" }],
     killedBy: ["core/coordinator/sessions.test", "even if its repair is lost"],
   },
+  {
+    name: "session-write-stamped-by-clock",
+    defect: "a register's write is stamped by the clock alone, and not above what its session has seen",
+    edits: [{ file: SESSIONS, find: "stampedAbove(asked, before)", replace: "asked" }],
+    killedBy: ["core/coordinator/sessions.test", "of the same millisecond"],
+  },
 ];
