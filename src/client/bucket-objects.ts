@@ -5,7 +5,7 @@ import type { Levels } from "./arguments.js";
 import { ClientBucket } from "./bucket.js";
 import { badRequest } from "./errors.js";
 import { EDITS_REFUSAL, SchemaBucket } from "./schema.js";
-import { SESSION_BUCKETS } from "./sessions/session.js";
+import { SESSION_BUCKET_OBJECTS } from "./sessions/session.js";
 import type { ClientParts } from "./shared.js";
 
 /** An item as a program without types may pass it. Whatever else is wrong with it is found later. */
@@ -16,7 +16,7 @@ type List = "reads" | "writes" | "checks";
 export function bucketNameOf({ knownNodes }: ClientParts, bucket: unknown, place: string): string {
   if (typeof bucket !== "object" || bucket === null) return bucket as string;
   if (bucket instanceof ClientBucket && bucket.shared.knownNodes === knownNodes) return bucket.name;
-  if (SESSION_BUCKETS.has(bucket))
+  if (SESSION_BUCKET_OBJECTS.has(bucket))
     throw badRequest(
       `${place}: this is the bucket of a session, which covers no batches or transactions; give it db.bucket(name)`,
     );

@@ -20,7 +20,7 @@ import { SESSION_CALLS, type Session, type SessionBucket, type SessionOptions } 
 const TTL_MS_MAX = 365 * 24 * 3_600_000;
 
 /** Batches and transactions refuse these by name: they would leave the session without a sign. */
-export const SESSION_BUCKETS = new WeakSet<object>();
+export const SESSION_BUCKET_OBJECTS = new WeakSet<object>();
 
 export class ClientSession implements Session {
   private readonly shared: ClientParts;
@@ -45,7 +45,7 @@ export class ClientSession implements Session {
     const whole = schema === undefined ? new ClientBucket(shared, name, 0) : new SchemaBucket(shared, name, schema);
     const calls = SESSION_CALLS.map((call) => [call, whole[call].bind(whole)]);
     const bucket = { name, ...Object.fromEntries(calls) };
-    SESSION_BUCKETS.add(bucket);
+    SESSION_BUCKET_OBJECTS.add(bucket);
     return bucket;
   }
 
