@@ -3,7 +3,7 @@ import type { Row, Table } from "../shared/report.js";
 import type { TimeCurve, TimePanel } from "../shared/time-chart.js";
 import type { Checks } from "./model.js";
 import type { Sample } from "./sampler.js";
-import { JUDGED, type Measure, totalsOf, trendOf } from "./verdict.js";
+import { highest, JUDGED, type Measure, totalsOf, trendOf } from "./verdict.js";
 
 export function lineOf(sample: Sample): string {
   const figures = Object.entries<Measure>(JUDGED).map(([name, measure]) => {
@@ -52,6 +52,7 @@ function detailsOf(samples: readonly Sample[]): Record<string, Measure> {
     const job = /^job_seconds_total.*"(.*)"/.exec(name)?.[1];
     if (job !== undefined) details[`job ${job}, ms a second`] = ({ nodes }) => 1000 * (nodes.n1?.metrics[name] ?? 0);
   }
+  details["largest write-ahead log, MiB"] = highest("walMib");
   details["lag of the feed, ms"] = ({ feedLagMs }) => feedLagMs;
   details["heap, MiB"] = ({ nodes }) => nodes.n1?.heapMib;
   details["CPU, cores"] = ({ nodes }) => nodes.n1?.cores;

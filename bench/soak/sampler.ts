@@ -20,7 +20,9 @@ interface ProcessSample {
 }
 
 export interface NodeSample extends ProcessSample {
+  /** The files of the node without its write-ahead log, and that log. */
   readonly filesMib: number;
+  readonly walMib: number;
   /** Gauges as they are, and counters as their rise in a second since the last sample. */
   readonly metrics: Figures;
 }
@@ -34,6 +36,7 @@ export interface Sample extends Traffic, Census {
   readonly bench: ProcessSample;
 }
 
+const WAL_FILE = "store.db-wal";
 const KEPT_METRICS =
   /^murmur_((?:job_(?:seconds|records)|store_(?:free_)?bytes|rows|tombstone|dead|idempotency|purged|hints_pending|sync_rows|sent_bytes|connections\b)\S*) (\S+)$/gm;
 
@@ -90,10 +93,10 @@ export class Sampler {
     const metrics: Record<string, number> = {};
     for (const [, name = "", value] of text.matchAll(KEPT_METRICS))
       metrics[name] = name.includes("_total") ? this.perSecond(`${id} ${name}`, Number(value)) : Number(value);
-    const sizes = readdirSync(folder).map((name) => statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0);
-    const filesMib = sizes.reduce((sum, bytes) => sum + bytes, 0) / MIB;
+    const mibOf = (name: string) => (statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0) / MIB;
+    const filesMib = readdirSync(folder).reduce((sum, name) => sum + (name === WAL_FILE ? 0 : mibOf(name)), 0);
     const memory = { residentMib: stats.rssBytes / MIB, heapMib: stats.heapBytes / MIB };
-    return [[id, { filesMib, ...memory, cores: this.coresOf(id, pid), metrics }]];
+    return [[id, { filesMib, walMib: mibOf(WAL_FILE), ...memory, cores: this.coresOf(id, pid), metrics }]];
   }
 
   private coresOf(name: string, pid: number | undefined): number | undefined {

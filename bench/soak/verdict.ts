@@ -1,11 +1,17 @@
 /** The verdict of the soak: whether the curves have levelled off, under a load that the cluster has really served. */
-import { MIB } from "../../src/core/config/limits.js";
+import { DEFAULT_LIMITS, MIB } from "../../src/core/config/limits.js";
+import { HELD_AT_LIMITS } from "../../src/server/storage/checkpoint.js";
 import { spreadOf } from "../shared/spread.js";
 import type { Sample } from "./sampler.js";
 
 export const RISE_MAX = 1.2;
 /** A cluster that refuses a load would stay level too. A kill fails only the few operations that are under way. */
 const FAILED_SHARE_MAX = 0.01;
+/**
+ * The write-ahead log keeps the largest size that it has reached, so one slow checkpoint doubles it for good. It is held
+ * to its ceiling instead of a trend. A quarter of the limit is for the group that crosses the ceiling.
+ */
+export const WAL_MIB_MAX = ((HELD_AT_LIMITS + 0.25) * DEFAULT_LIMITS.walBytesMax) / MIB;
 
 export type Measure = (sample: Sample) => number | undefined;
 
@@ -13,7 +19,7 @@ export function sumOf(values: readonly number[]): number {
   return values.reduce((sum, value) => sum + value, 0);
 }
 
-function highest(name: "filesMib" | "residentMib"): Measure {
+export function highest(name: "filesMib" | "walMib" | "residentMib"): Measure {
   return ({ nodes }) => {
     const values = Object.values(nodes).map((node) => node[name]);
     return values.length === 0 ? undefined : Math.max(...values);
@@ -22,7 +28,7 @@ function highest(name: "filesMib" | "residentMib"): Measure {
 
 export const JUDGED = {
   "files, MiB": highest("filesMib"),
-  // The write-ahead log is most of the files of a small store, and would hide a slow rise.
+  // Free pages in the files would hide a slow rise.
   "records, MiB": ({ spaces }) => sumOf(Object.values(spaces).map(({ bytes }) => bytes)) / MIB,
   "dead records": ({ dead }) => sumOf(Object.values(dead)),
   "memory, MiB": highest("residentMib"),
@@ -67,8 +73,10 @@ export function faultsOf(samples: readonly Sample[]): string[] {
     return verdict === "level" ? [] : `the curve "${name}" ${verdict}`;
   });
   const failing = totalsOf(samples).filter(({ operations, failed }) => failed > FAILED_SHARE_MAX * operations);
+  const walMib = Math.max(...samples.flatMap((sample) => highest("walMib")(sample) ?? []));
   return [
     ...rising,
+    ...(walMib > WAL_MIB_MAX ? [`a write-ahead log had ${Math.round(walMib)} MiB, more than ${WAL_MIB_MAX}`] : []),
     ...failing.map(({ load, operations, failed }) => `${load}: ${failed} of ${operations} operations failed`),
   ];
 }

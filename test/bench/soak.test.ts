@@ -17,8 +17,8 @@ import { MurmurError } from "../../src/client/errors.js";
 import { SplitMix32 } from "../../src/util/seeded-random.js";
 import { type Loss, lossyClient } from "./lossy-client.js";
 
-function sampleOf({ files = 100, records = 100, dead = 100, memory = 100, p99 = 100, failed = 0 }): Sample {
-  const node = { filesMib: 1, residentMib: 1, heapMib: 1, cores: 1, metrics: {} };
+function sampleOf({ files = 100, records = 100, dead = 100, memory = 100, p99 = 100, failed = 0, wal = 32 }): Sample {
+  const node = { filesMib: 1, walMib: wal, residentMib: 1, heapMib: 1, cores: 1, metrics: {} };
   const outcomes = { operations: 100, failed, p99Ms: p99 };
   return {
     ...outcomes,
@@ -39,6 +39,11 @@ test("the soak fails if any median rises by more than a fifth, whatever the firs
     assert.equal(faults(1, 2, 3, 100, 100, 100, 120, 9000, 120), "");
     assert.match(faults(900, 900, 900, 100, 9000, 100, 121, 1, 121), new RegExp(`^the curve "${name}.*" rises$`));
   }
+});
+
+test("the write-ahead log may double at any time, but one sample above its ceiling fails the soak", () => {
+  const faults = (...sizes: number[]) => faultsOf(sizes.map((wal) => sampleOf({ wal })));
+  assert.deepEqual([faults(32, 32, 68), faults(90, 32, 32)], [[], ["a write-ahead log had 90 MiB, more than 72"]]);
 });
 
 test("the soak fails without samples, and if the cluster refuses a load", () => {
