@@ -35,11 +35,11 @@ const USUAL_MS = 30 * SECOND_MS;
 const FAULT_CHANCE = 0.3;
 const COLLECTS_SOON_CHANCE = 0.3;
 
-/** The script of a seed. */
-export function drawScript(seed: number): Script {
+/** The script of a seed. `size` replaces the one that the seed would draw. */
+export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partitions">): Script {
   const random = new SimRandom(seed);
   const changesLayout = seed >= LAYOUT_SEEDS_FROM;
-  const drawn = withDatacenters(random.fork("datacenters"), drawShape(random.fork("shape"), changesLayout));
+  const drawn = withDatacenters(random.fork("datacenters"), drawShape(random.fork("shape"), changesLayout, size));
   const collection = random.fork("memory");
   const shape = happens(collection, COLLECTS_SOON_CHANCE) ? withShortLimits(collection, drawn) : drawn;
   // Some runs are long enough for the longest pause.
@@ -89,12 +89,12 @@ const HEDGES: readonly HedgePolicy[] = [
   },
 ];
 
-function drawShape(random: Random, changesLayout: boolean): Shape {
+function drawShape(random: Random, changesLayout: boolean, size: Partial<Shape> = {}): Shape {
   const sizes = changesLayout ? [4, 5, 5, 6, 6, 7] : [3, 3, 3, 4, 5, 5, 6, 7, 9, happens(random, 0.2) ? 25 : 5];
-  const nodes = pick(random, sizes);
+  const nodes = size.nodes ?? pick(random, sizes);
   const datacenters = nodes >= 5 && happens(random, 0.3) ? 2 : 1;
   const replication = datacenters === 2 ? pick(random, [3, 5, { dc1: 3, dc2: 2 }]) : pick(random, [1, 2, 3, 3, 3, 3]);
-  const partitions = pick(random, [1, 2, 16, 64]);
+  const partitions = size.partitions ?? pick(random, [1, 2, 16, 64]);
   const commitMs = happens(random, FAULT_CHANCE) ? pick(random, [20, 200]) : 1;
   const durability = pick(random, ["group", "os"] as const);
   const limits = drawLimits(random);
