@@ -29,6 +29,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "requests, bytes written and memory as the keys grow to a million, beside Cassandra",
       load: () => import("./size/size.js"),
     },
+    "beyond-memory": {
+      purpose: "requests, a listing, a start, a backup and a refill, with a store of 8 GB that is not cached",
+      load: () => import("./size/beyond-memory.js"),
+    },
     indexes: {
       purpose: "queries and writes with a secondary index, beside Cassandra; queries among a million keys",
       load: () => import("./indexes/indexes.js"),
@@ -116,6 +120,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
     layout: {
       purpose: "how evenly the ring is divided, and how much a join or leave moves",
       load: () => import("./membership/ring-balance.js"),
+    },
+    "many-nodes": {
+      purpose: "25 processes: their idle CPU, and requests during a join, a removal, a kill and a replaced disk",
+      load: () => import("./membership/many-nodes.js"),
     },
     start: {
       purpose: "how long a node takes to start, and its idle memory",

@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { closeSync, fdatasyncSync, fstatSync, openSync, readdirSync, readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import type { Closable } from "../shared/closing.js";
 
 /** Only the dd of GNU can drop single files from the cache. That needs no root, and leaves other programs alone. */
 export function canEvict(): boolean {
@@ -15,6 +16,12 @@ export function evict(folders: readonly string[]): void {
     fdatasyncSync(file);
     drop(path);
   });
+}
+
+/** Evicts the files every second, so that a store is as cold as one that is far larger than the memory. */
+export function keepEvicting(folders: readonly string[]): Closable {
+  const timer = setInterval(() => evict(folders), 1000);
+  return { close: async () => clearInterval(timer) };
 }
 
 /**
@@ -51,6 +58,14 @@ function eachFile(folders: readonly string[], use: (file: number, path: string) 
 }
 
 function filesIn(folder: string): string[] {
-  const paths = readdirSync(folder, { recursive: true, encoding: "utf8" }).map((name) => join(folder, name));
-  return paths.filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile());
+  try {
+    return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+      const path = join(folder, entry.name);
+      return entry.isDirectory() ? filesIn(path) : entry.isFile() ? path : [];
+    });
+  } catch (error) {
+    // A node makes its folder when it starts, and a backup renames its own at its end.
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
+    throw error;
+  }
 }
