@@ -6,7 +6,7 @@
  * (joining.ts), the answers of the peers (which may refuse it), the node itself, the HTTP port, and then a short wait until the node is ready. If a step fails,
  * everything opened before it is closed again.
  */
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { readStateRecord, type StateRecord } from "../core/cluster-log/records.js";
 import {
@@ -423,7 +423,9 @@ class Starting {
       fileSettings: fileSettingsOf(this.options.config, this.options.id, this.options.file),
       peerSettings,
       describe: () => {
-        return { pid: process.pid, data, memoryBytes: process.memoryUsage.rss(), connections: connections() };
+        const storeBytes = statSync(resolve(data, "store.db"), { throwIfNoEntry: false })?.size;
+        const memoryBytes = process.memoryUsage.rss();
+        return { pid: process.pid, data, memoryBytes, connections: connections(), storeBytes };
       },
       waitsFor: () => this.waitsFor(localNode),
       disk: () => this.storage?.disk,

@@ -93,6 +93,7 @@ const PROCESS = report("Process", {
   data: text("Its data folder."),
   memoryBytes: count("Its resident set."),
   connections: count("Open connections of clients."),
+  storeBytes: count("The size of store.db.").optional(),
 });
 
 const MISSING_COPIES = report("MissingCopies", {

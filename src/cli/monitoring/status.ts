@@ -28,6 +28,7 @@ import { visible } from "../output/one-line.js";
 import { asTyped, counted, grouped, paint, print, printJson, shown, span, table } from "../output/terminal.js";
 import { editFindings, editsOf, editText } from "./file-edits.js";
 import { frozenFindings } from "./frozen-levels.js";
+import { sizeFindings } from "./measured-sizes.js";
 
 /**
  * A node that is seen as down may only be behind a network partition, so it is asked too. Mostly it is not there, so
@@ -54,7 +55,7 @@ export async function status(options: ClusterOptions): Promise<ExitCode> {
     : undefined;
   const started = await settingsOfAll(options.node === undefined ? undefined : asked, reports);
   const edits = file === undefined || path === undefined ? [] : editsOf(file, path, cluster, started);
-  const findings = [...editFindings(edits), ...frozenFindings(reports, started)];
+  const findings = [...editFindings(edits), ...frozenFindings(reports, started), ...sizeFindings(reports)];
   const verdict = verdictOf(reports, ring?.placements && [...ring.placements, ...(ring.alsoWritten ?? [])], findings);
   const isReady = areAllReady(cluster) && !verdict.findings.some(({ kind }) => NOT_READY.includes(kind));
   const exitCode = isReady ? EXIT.ok : EXIT.failure;

@@ -49,6 +49,7 @@ export interface Finding {
     | "levels"
     | "hints"
     | "dead-records"
+    | "size"
     | "versions";
   readonly nodes: readonly string[];
   /** What is wrong and what helps. The sentence has the command in backticks. */

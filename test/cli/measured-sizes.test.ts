@@ -1,0 +1,54 @@
+/** The warning of `murmur status` for a cluster that is larger than any that has been measured. */
+import assert from "node:assert/strict";
+import { readFileSync, truncateSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { ClusterStatus } from "../../src/api/reports/reports.js";
+import { MEASURED_SIZES, sizeFindings } from "../../src/cli/monitoring/measured-sizes.js";
+import { startCluster } from "../../src/testing/start-cluster.js";
+import { murmur } from "./harness.js";
+
+function reportOf(self: string, { nodes = 3, buckets = 1, connections = 1, storeBytes = 1 }): ClusterStatus {
+  const sizes = { nodes: new Array(nodes), buckets: new Array(buckets), process: { connections, storeBytes } };
+  return { self, ...sizes } as unknown as ClusterStatus;
+}
+
+test("each size is passed over up to its limit, and then named once with its largest node", () => {
+  for (const [name, most, beyond, expected] of [
+    ["nodes", 100, 101, "n2 has 101 nodes in its cluster, and MurmurDB has been measured with 100"],
+    ["buckets", 5000, 5001, "n2 has 5,001 buckets, and MurmurDB has been measured with 5,000"],
+    ["connections", 5000, 7000, "n2 has 7,000 connections of clients, and MurmurDB has been measured with 5,000"],
+    ["storeBytes", 8.9e9, 9e9, "n2 has 9 GB in its store, and MurmurDB has been measured with 8"],
+  ] as const) {
+    const said = (...sizes: number[]) =>
+      sizeFindings(sizes.map((size, index) => reportOf(`n${index + 1}`, { [name]: size }))).map(
+        ({ sentence }) => sentence.split(":")[0],
+      );
+    assert.deepEqual([said(most, most), said(most, beyond, beyond)], [[], [expected]]);
+  }
+});
+
+test("a node of an earlier release, which tells nothing of its process, gets no warning", () => {
+  assert.deepEqual(sizeFindings([{ ...reportOf("n1", {}), process: undefined }]), []);
+});
+
+test("the manual states the sizes past which the command warns", () => {
+  const page = readFileSync(new URL("../../../docs/planning.md", import.meta.url), "utf8");
+  const rows = page.slice(page.indexOf("## Limits")).split("\n").slice(0, 12);
+  const stated = rows.flatMap((row) => /^\|[^|]+\| ([\d,]+)/.exec(row)?.[1]?.replace(",", "") ?? []).map(Number);
+  assert.deepEqual(
+    stated,
+    MEASURED_SIZES.map(({ most }) => most),
+  );
+});
+
+test("murmur status warns of a large store, and still exits with 0", {
+  skip: process.platform === "win32" && "a file would take its whole size on the disk",
+}, async (context) => {
+  const cluster = await startCluster({ nodes: 1 });
+  context.after(() => cluster.stop());
+  truncateSync(join(cluster.node("n1").folder, "store.db"), 12e9);
+  const { code, stdout } = await murmur(["status", "--config", cluster.file]);
+  assert.match(stdout, /^n1 has 12 GB in its store, .* docs\/planning\.md#limits/m);
+  assert.equal(code, 0);
+});
