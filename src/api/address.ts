@@ -56,16 +56,10 @@ function isPlain(text: string): boolean {
   return true;
 }
 
-/** The bytes of a base64url text; undefined unless it is the one text that encodes them, without padding. */
-export function base64urlDecoded(text: string): Uint8Array | undefined {
-  const bytes = Buffer.from(text, "base64url");
-  return bytes.toString("base64url") === text ? bytes : undefined;
-}
-
-/** The bytes of a base64 text; undefined unless it is the one text that encodes them, padding included. */
-export function base64Decoded(text: string): Uint8Array | undefined {
-  const bytes = Buffer.from(text, "base64");
-  return bytes.toString("base64") === text ? bytes : undefined;
+/** The bytes of a text; undefined unless it is the one text that encodes them. Only base64 has padding, and base64url has none. */
+export function base64Decoded(text: string, encoding: "base64" | "base64url"): Uint8Array | undefined {
+  const bytes = Buffer.from(text, encoding);
+  return bytes.toString(encoding) === text ? bytes : undefined;
 }
 
 /** The value of a hexadecimal digit, or -1; a character beyond the end of a text is NaN and gives -1 too. */
@@ -145,7 +139,7 @@ function percentAddress(bucket: string, name: string, keyBytesMax: number): Addr
 }
 
 function base64Address(bucket: string, name: string, keyBytesMax: number): Address | Problem {
-  const key = base64urlDecoded(name);
+  const key = base64Decoded(name, "base64url");
   if (key === undefined) return badRequest("the key is not base64url without padding");
   if (isBucketName(bucket) && isBinaryKey(key, keyBytesMax)) return { bucket, key, isBinary: true };
   return addressOf(bucket, key, keyBytesMax);

@@ -41,6 +41,10 @@ export function usage(sentence: string): CommandFailure {
   return new CommandFailure(EXIT.usage, sentence);
 }
 
+export function failure(sentence: string): CommandFailure {
+  return new CommandFailure(EXIT.failure, sentence);
+}
+
 /** Catches the failure of a request that a command can do without. A bug is thrown on. */
 export function ignoreFailure(error: unknown): undefined {
   if (!(error instanceof CommandFailure)) throw error;

@@ -2,18 +2,20 @@
  * Sorted lists: binary search, and the join of two lists.
  */
 
-/**
- * Binary search: the number of first items for which `isBefore` is true. It must be false for all later ones. So the
- * result is the index of the item that is searched for, or the one where it would be inserted.
- */
-export function countBefore<Item>(items: readonly Item[], isBefore: (item: Item) => boolean): number {
-  let low = 0;
-  for (let high = items.length; low < high; ) {
+/** Binary search: the first index from `from` up to `to` for which `isBefore` is false, as it must be for all later ones; or `to`. */
+export function lowerBound(from: number, to: number, isBefore: (index: number) => boolean): number {
+  let low = from;
+  for (let high = to; low < high; ) {
     const middle = (low + high) >>> 1;
-    if (isBefore(items[middle] as Item)) low = middle + 1;
+    if (isBefore(middle)) low = middle + 1;
     else high = middle;
   }
   return low;
+}
+
+/** The number of first items for which `isBefore` is true: the index of the item that is searched for, or its place. */
+export function countBefore<Item>(items: readonly Item[], isBefore: (item: Item) => boolean): number {
+  return lowerBound(0, items.length, (index) => isBefore(items[index] as Item));
 }
 
 /**
@@ -48,4 +50,8 @@ export function joinSorted<Item extends object>(
 function compareOrEnd<Item>(a: Item | undefined, b: Item | undefined, compare: (a: Item, b: Item) => number): number {
   if (a === undefined) return 1;
   return b === undefined ? -1 : compare(a, b);
+}
+
+export function compareNames(a: { readonly name: string }, b: { readonly name: string }): number {
+  return a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
 }

@@ -6,7 +6,7 @@
 
 import { accessSync, constants, statSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
+import { EXIT, type ExitCode, failure, onStopSignals, usage } from "../exit.js";
 import { commandLine, ProgressLine, print, printJson, say, shown, type WordedOptions } from "../output/terminal.js";
 import { resultJson } from "./json.js";
 import { type Measurement, measure } from "./measure.js";
@@ -67,7 +67,7 @@ function save(option: string, path: string, text: string): void {
   try {
     writeFileSync(path, text);
   } catch (error) {
-    throw new CommandFailure(EXIT.failure, `${option}: cannot write ${shown(path)}: ${(error as Error).message}`);
+    throw failure(`${option}: cannot write ${shown(path)}: ${(error as Error).message}`);
   }
   say(`wrote ${shown(path)}`);
 }

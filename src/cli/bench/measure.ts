@@ -8,7 +8,7 @@ import { allErrors, type LoadProgress, type LoadReport } from "../../testing/loa
 import { between, type HedgeCounts, scrape } from "../../testing/load/scrape.js";
 import { SeededRandom } from "../../util/seeded-random.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { CommandFailure, EXIT } from "../exit.js";
+import { failure } from "../exit.js";
 import { counted, grouped } from "../output/terminal.js";
 import { disturb } from "./own-cluster.js";
 import { type Settings, turnsOf } from "./settings.js";
@@ -62,7 +62,7 @@ export async function measure(settings: Settings, options: ClusterOptions, watch
     return await new Run(settings, target, load, watcher).finish();
   } catch (error) {
     // Ctrl-C also ends processes that are just starting, which needs no other message.
-    throw watcher.signal.aborted ? new CommandFailure(EXIT.failure, "stopped before anything was measured") : error;
+    throw watcher.signal.aborted ? failure("stopped before anything was measured") : error;
   } finally {
     watcher.signal.removeEventListener("abort", stop);
     await Promise.all([load.close(), target?.own?.stop()]);
@@ -135,7 +135,7 @@ class Run {
     const reports = await this.run(this.base, ({ answered }) => [answered / keys, "writing"]);
     const [worst] = allErrors(reports);
     if (worst === undefined) return;
-    throw new CommandFailure(EXIT.failure, `${counted(worst[1], "key")} could not be written: ${worst[0]}`);
+    throw failure(`${counted(worst[1], "key")} could not be written: ${worst[0]}`);
   }
 
   /**
@@ -188,7 +188,7 @@ class Run {
       });
       ending.abort();
       const trouble = await disturbing;
-      if (trouble instanceof Error) throw new CommandFailure(EXIT.failure, `--fault: ${trouble.message}`);
+      if (trouble instanceof Error) throw failure(`--fault: ${trouble.message}`);
       return { reports, countsBefore };
     } finally {
       ending.abort();

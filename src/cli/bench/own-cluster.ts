@@ -14,7 +14,7 @@ import { TURN_MS } from "../../testing/load/plan.js";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../testing/start-cluster.js";
 import { durationText, TIMER_MS_MAX } from "../../util/text.js";
 import { loadConfig } from "../connection/cluster.js";
-import { CommandFailure, EXIT, usage } from "../exit.js";
+import { failure, usage } from "../exit.js";
 import type { Fault } from "./settings.js";
 
 /** More nodes on one machine would measure how they wait for its cores. */
@@ -90,7 +90,7 @@ export async function startOwn(options: ClusterOptions): Promise<TestCluster> {
   } catch (error) {
     const { message } = error as Error;
     if (error instanceof TypeError) throw usage(`--fault: the settings do not fit ${NODES_MAX} nodes: ${message}`);
-    throw new CommandFailure(EXIT.failure, `--fault: the cluster does not start: ${message}`);
+    throw failure(`--fault: the cluster does not start: ${message}`);
   }
 }
 

@@ -2,6 +2,7 @@
  * What a measurement allows to say: its figures, what was wrong with the run, and one sentence. The sentence claims a
  * difference only if the run was sound and the spread of the ratio does not include 1.
  */
+
 import { type Ratio, ROUNDS_MIN, ratioOf } from "../../testing/load/ratio.js";
 import {
   allErrors,
@@ -11,6 +12,7 @@ import {
   PERCENTILES,
   samplesFor,
 } from "../../testing/load/report.js";
+import { sumOf } from "../../util/exact-sum.js";
 import { counted, figure, grouped } from "../output/terminal.js";
 import type { Measurement } from "./measure.js";
 import { NEVER, secondsFor } from "./settings.js";
@@ -204,8 +206,4 @@ function unknown(reason: string): Verdict {
 
 function rounded(value = 0): string {
   return value < 9.95 ? value.toFixed(1) : grouped(value);
-}
-
-function sumOf(values: readonly number[]): number {
-  return values.reduce((sum, value) => sum + value, 0);
 }

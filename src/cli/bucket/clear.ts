@@ -8,9 +8,8 @@
 import { createInterface } from "node:readline";
 import type { BatchAnswer, DeletedAnswer, KeyPageAnswer } from "../../api/answers.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { fixedCountOf, type Replication } from "../../core/config/cluster.js";
+import { fixedCountOf, ownersCount, type Replication } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
-import { totalOf } from "../../core/ring/missing-copies.js";
 import { partitionPath } from "../../util/network.js";
 import { positionIn } from "../../util/page-token.js";
 import { checkBucket } from "../arguments.js";
@@ -102,13 +101,13 @@ function hasMajorityWrites({ writes, consistency, replication }: ClusterStatus["
   if (writes === "agreed" || level === "QUORUM" || level === "EACH_QUORUM" || level === "ALL") return true;
   if (level === "LOCAL_QUORUM")
     return typeof replication !== "number" && Object.keys(replication as object).length === 1;
-  return 2 * (fixedCountOf(level) ?? 0) >= totalOf(replication as Replication);
+  return 2 * (fixedCountOf(level) ?? 0) >= ownersCount(replication as Replication);
 }
 
 function isBelowQuorum(typed: string, { replication }: ClusterStatus["defaults"]): boolean {
   const level = /^[1-9]\d*$/.test(typed) ? Number(typed) : (typed.toUpperCase() as Level);
   const count = fixedCountOf(level);
-  return count !== undefined && 2 * count <= totalOf(replication as Replication);
+  return count !== undefined && 2 * count <= ownersCount(replication as Replication);
 }
 
 class Clearing {

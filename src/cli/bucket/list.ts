@@ -6,7 +6,7 @@ import { nearestName } from "../../util/text.js";
 import { checkBucket } from "../arguments.js";
 import { openClusterLog } from "../cluster-log/requests.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { EXIT, type ExitCode, failure } from "../exit.js";
 import { visible } from "../output/one-line.js";
 import { print, printJson, say, table } from "../output/terminal.js";
 
@@ -45,7 +45,7 @@ function bucketNamed(name: string, { buckets, defaults, complete }: BucketsRepor
     buckets.map(({ bucket }) => bucket),
   );
   const remedy = nearest === undefined ? "`murmur bucket list` shows all" : `did you mean ${nearest}?`;
-  throw new CommandFailure(EXIT.failure, `there is no bucket ${name}; ${remedy}`);
+  throw failure(`there is no bucket ${name}; ${remedy}`);
 }
 
 function printAll({ buckets, defaults, complete }: BucketsReport): void {

@@ -1,10 +1,9 @@
 /**
  * The warnings of `murmur config check`, about settings that are valid but rarely intended.
  */
-import type { BucketConfig, ClusterConfig, Replication } from "../../core/config/cluster.js";
+import { type BucketConfig, type ClusterConfig, ownersCount, type Replication } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
-import { totalOf } from "../../core/ring/missing-copies.js";
 import { rackWarningsOf, replicaGroupsOf } from "../../core/ring/racks.js";
 import { layoutSpecOf } from "../../core/ring/ring.js";
 import { isLoopback } from "../../util/network.js";
@@ -33,7 +32,7 @@ export function warningsOf(config: ClusterConfig): ConfigWarning[] {
 
 /** R + W <= N: the replicas that a read asks need not include one that has the latest write. */
 function staleReads({ consistency: { read, write }, replication }: BucketConfig): string | undefined {
-  const replicas = totalOf(replication);
+  const replicas = ownersCount(replication);
   const asked = neededFor(read, replicas);
   const written = neededFor(write, replicas);
   if (asked + written > replicas) return undefined;
@@ -42,7 +41,7 @@ function staleReads({ consistency: { read, write }, replication }: BucketConfig)
 
 function pairOfReplicas({ consistency, replication }: BucketConfig): string | undefined {
   const isPair = (level: Level) =>
-    (level === "QUORUM" && totalOf(replication) === 2) ||
+    (level === "QUORUM" && ownersCount(replication) === 2) ||
     ((level === "LOCAL_QUORUM" || level === "EACH_QUORUM") && groupsOf(replication).some((count) => count === 2));
   const level = [consistency.read, consistency.write].find(isPair);
   if (level === undefined) return undefined;

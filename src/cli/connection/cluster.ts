@@ -22,7 +22,7 @@ import {
 import { tryParseJson } from "../../util/exact-json.js";
 import { authority, isLocalUrl } from "../../util/network.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { invocation, perInvocation } from "../invocation.js";
 import { commandLine, say, shown } from "../output/terminal.js";
 import { EXPECTATION_FAILED, ExpectedCluster, OtherCluster } from "./expected-cluster.js";
@@ -269,10 +269,7 @@ export function jsonOf(answer: ClusterResponse): unknown {
   try {
     return JSON.parse(answer.body.toString("utf8"));
   } catch {
-    throw new CommandFailure(
-      EXIT.failure,
-      `${answer.url} answered ${answer.status} without JSON: is it a murmur node?`,
-    );
+    throw failure(`${answer.url} answered ${answer.status} without JSON: is it a murmur node?`);
   }
 }
 
@@ -444,7 +441,7 @@ export function expectedOf({ cluster }: ClusterConfig, path: string | undefined)
 async function clusterAt(url: string): Promise<string> {
   const index = await askJson<{ cluster?: unknown } | null>(new Cluster([url], ANSWER_TIMEOUT_MS), "/");
   if (typeof index?.cluster === "string") return index.cluster;
-  throw new CommandFailure(EXIT.failure, `${url} does not say which cluster it belongs to`);
+  throw failure(`${url} does not say which cluster it belongs to`);
 }
 
 /** Where a cluster is described, for messages: its file, or the project whose default cluster it is. */

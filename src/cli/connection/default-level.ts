@@ -4,10 +4,9 @@
  */
 
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { fixedCountOf, type Replication } from "../../core/config/cluster.js";
+import { fixedCountOf, ownersCount, type Replication } from "../../core/config/cluster.js";
 import type { Level } from "../../core/config/limits.js";
 import { quorumOf } from "../../core/coordinator/quorum.js";
-import { totalOf } from "../../core/ring/missing-copies.js";
 import { bucketSettingsIn } from "./bucket-names.js";
 
 /** The weakest level that is at least QUORUM, and at least the bucket's level for each of the `uses`. */
@@ -16,7 +15,7 @@ export function atLeastQuorum(status: ClusterStatus, bucket: string, uses: reado
   if (consistency === undefined) return "QUORUM";
   const levels: readonly Level[] = uses.map((use) => consistency[use]);
   const count = Math.max(...levels.map((level) => fixedCountOf(level) ?? 0));
-  const exceedsQuorum = count > quorumOf(totalOf(replication as Replication));
+  const exceedsQuorum = count > quorumOf(ownersCount(replication as Replication));
   // A majority of all replicas may lack a majority of one datacenter, and a command may go through a node of any.
   const needsEach =
     levels.some((level) => level === "LOCAL_QUORUM" || level === "EACH_QUORUM") &&

@@ -12,7 +12,7 @@ import { basename, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { stringify } from "yaml";
 import { homeOf } from "../../server/cluster-file/data-home.js";
-import { CommandFailure, EXIT } from "../exit.js";
+import { failure } from "../exit.js";
 import { shellWord } from "../output/terminal.js";
 
 const CLUSTER_FILE = "cluster.yaml";
@@ -103,7 +103,7 @@ export function expectNoDataInPackage(path: string | undefined, data: string): v
   const to = shellWord(home);
   const keep = `mv ${from} ${to} && cp ${shellWord(join(folder, CLUSTER_FILE))} ${to}`;
   const sentence = `${oldData} holds data of an earlier release, and the next install deletes them`;
-  throw new CommandFailure(EXIT.failure, `${sentence}. To keep them: ${keep}. To start without them: rm -r ${from}`);
+  throw failure(`${sentence}. To keep them: ${keep}. To start without them: rm -r ${from}`);
 }
 
 /** The cluster.yaml of the package, which is the pattern for that of a project. */

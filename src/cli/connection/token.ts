@@ -5,7 +5,7 @@
 
 import { readSecret } from "../../server/system/secret-files.js";
 import { isLocalUrl } from "../../util/network.js";
-import { CommandFailure, EXIT, usage } from "../exit.js";
+import { failure, usage } from "../exit.js";
 import { invocation, perInvocation } from "../invocation.js";
 
 const given = perInvocation<{ file?: string; token?: string | undefined }>(() => ({}));
@@ -27,7 +27,7 @@ export function tokenHeaders(url: string): { readonly Authorization?: string } {
   const text = presentedToken();
   if (text === undefined) return {};
   if (!url.startsWith("https:") && !isLocalUrl(url)) {
-    throw new CommandFailure(EXIT.failure, `the token would travel unencrypted to ${url}: use an https:// address`);
+    throw failure(`the token would travel unencrypted to ${url}: use an https:// address`);
   }
   return { Authorization: `Bearer ${text}` };
 }

@@ -6,7 +6,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { type Backup, backupsIn, isUpTo, type NodeBackup } from "../../server/storage/backup-folder.js";
 import type { Coverage } from "../../server/storage/merged-backup/coverage.js";
 import { OpenPart } from "../../server/storage/merged-backup/part.js";
-import { CommandFailure, EXIT, usage } from "../exit.js";
+import { failure, usage } from "../exit.js";
 import { commandLine, counted, grouped, say, shellWord } from "../output/terminal.js";
 import { partitionsText, restoredMembers } from "../stores/backup-fit.js";
 
@@ -26,7 +26,7 @@ export function backupsUpTo(dir: string, at: string | undefined): Backup[] {
     all.length === 0
       ? ": name the folder that murmur backup has written"
       : ` until ${at}: ${commandLine("backup", [dir], { list: true })} shows them all`;
-  throw new CommandFailure(EXIT.failure, `${dir} has no backup${rest}`);
+  throw failure(`${dir} has no backup${rest}`);
 }
 
 /**

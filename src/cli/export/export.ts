@@ -6,7 +6,7 @@ import { EXACT_BUCKET, REDIS_BUCKET } from "../../core/config/cluster.js";
 import { checkBucket } from "../arguments.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals, usage } from "../exit.js";
 import { counted, grouped, ProgressLine, say, span } from "../output/terminal.js";
 import { COLUMNS, COLUMNS_WITH_KEY64, csvLine, ndjsonLine, type Write } from "./exported.js";
 import { FieldTable } from "./field-table.js";
@@ -140,7 +140,7 @@ class ExportRun {
     this.share = share;
     await this.output.write(this.text, { after, records: this.records });
     this.text = "";
-    if (this.isStopping) throw new CommandFailure(EXIT.failure, "stopped before the end");
+    if (this.isStopping) throw failure("stopped before the end");
   }
 
   progressState(elapsedMs: number): { readonly share: number; readonly text: string } {

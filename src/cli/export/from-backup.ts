@@ -31,7 +31,7 @@ import { asBuffer, MalformedBytes, textOf, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { nearestName } from "../../util/text.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { CommandFailure, EXIT, usage } from "../exit.js";
+import { failure, usage } from "../exit.js";
 import { counted, say, shown } from "../output/terminal.js";
 import { withRemedy } from "../stores/backup.js";
 import { partitionsText, timeOf } from "../stores/backup-fit.js";
@@ -76,7 +76,7 @@ function warnOfLoss(sentence: string): void {
 function refuseLoss(sentence: string): never {
   const remedy =
     "copy the backups of all hosts into the folder, or choose another time with --at; --force exports what is there";
-  throw new CommandFailure(EXIT.failure, `${sentence}\n${remedy}`);
+  throw failure(`${sentence}\n${remedy}`);
 }
 
 class BackupSource implements ExportSource {
@@ -127,7 +127,7 @@ class BackupSource implements ExportSource {
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       const remedy = "use the version of MurmurDB that made the backup";
-      throw new CommandFailure(EXIT.failure, `a record of ${this.name} cannot be read (${error.message}): ${remedy}`);
+      throw failure(`a record of ${this.name} cannot be read (${error.message}): ${remedy}`);
     }
   }
 
@@ -247,6 +247,6 @@ class BackupSource implements ExportSource {
     );
     const remedy =
       nearest === undefined || nearest === this.name ? "--at chooses another backup" : `did you mean ${nearest}?`;
-    throw new CommandFailure(EXIT.failure, `the backup has no bucket ${this.name}; ${remedy}`);
+    throw failure(`the backup has no bucket ${this.name}; ${remedy}`);
   }
 }

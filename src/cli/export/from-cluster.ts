@@ -25,7 +25,7 @@ import {
   repeatablePost,
 } from "../connection/cluster.js";
 import { PatientRequests } from "../connection/patient-requests.js";
-import { CommandFailure, EXIT } from "../exit.js";
+import { CommandFailure, EXIT, failure } from "../exit.js";
 import { shown } from "../output/terminal.js";
 import { exportedContent, type Write } from "./exported.js";
 import { keysFrom, type NextCell, positionOfText, textOfPosition } from "./position.js";
@@ -205,8 +205,7 @@ class BucketReader {
 
 function* writesOf({ key = "", key64, sort }: Address, result: ItemAnswer, type: string): Generator<Write> {
   if (result.status === 404) return;
-  if (result.status >= 400)
-    throw new CommandFailure(EXIT.failure, `${shown(key64 ?? key)}: ${result.code}: ${result.detail}`);
+  if (result.status >= 400) throw failure(`${shown(key64 ?? key)}: ${result.code}: ${result.detail}`);
   const values = result.status === 300 ? (result.siblings ?? []) : [result as ValueAnswer];
   for (const { value, contentType, expiresAt } of values) {
     const put = { value: Buffer.from(value, "base64"), contentType, expiresAt };

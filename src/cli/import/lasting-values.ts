@@ -4,7 +4,7 @@
  */
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { ANSWER_TIMEOUT_MS, askJson, Cluster } from "../connection/cluster.js";
-import { CommandFailure, EXIT } from "../exit.js";
+import { type CommandFailure, failure } from "../exit.js";
 import type { OpBody, Put } from "../export/exported.js";
 import type { ImportRecord } from "./records.js";
 
@@ -34,8 +34,7 @@ export async function checkedForOldNodes(
 ): Promise<Records> {
   const old = await oldNodesOf(cluster);
   if (old.length === 0) return records;
-  const refusal = new CommandFailure(
-    EXIT.failure,
+  const refusal = failure(
     `values that never expire would get the ttl of the bucket ${bucket}: upgrade ${old.join(", ")} to release 0.5.0 ` +
       "or later, or name an upgraded node with --node",
   );

@@ -11,7 +11,7 @@ import { dropQueryFor } from "../cluster-log/generations.js";
 import { type AskClusterLog, openClusterLog, QUEUED_TIMEOUT_MS } from "../cluster-log/requests.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { commandLine, grouped, ProgressLine, print, printJson, say, shown, span, table } from "../output/terminal.js";
 
 const POLL_MS = 250;
@@ -70,7 +70,7 @@ export async function untilBuilt(ask: AskClusterLog, bucket: string, name: strin
       index = indexes.find((each) => each.name === name && each.state !== "waiting");
       if (index !== undefined) lastSeenMs = line.elapsedMs;
       else if (line.elapsedMs - lastSeenMs > UNKNOWN_MS_MAX) {
-        throw new CommandFailure(EXIT.failure, `the index ${name} of ${bucket} was dropped meanwhile`);
+        throw failure(`the index ${name} of ${bucket} was dropped meanwhile`);
       }
       silent = missing.flatMap(({ node, why }) => (why === "silent" ? node : []));
       if (index?.state === "built" && silent.length === 0) return { index, missing };

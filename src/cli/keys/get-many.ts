@@ -20,7 +20,7 @@ import {
   successOf,
 } from "../connection/cluster.js";
 import { SizedRequests } from "../connection/paging.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { bytesLine, inOneLine, keyLine, valueLine, visible } from "../output/one-line.js";
 import { print, printJson, say, shown } from "../output/terminal.js";
@@ -93,7 +93,7 @@ function resultsOf(answer: ClusterResponse, count: number): readonly ItemAnswer[
   const { results } = successOf<Partial<BatchAnswer>>(answer);
   if (results?.length === count) return results;
   const sentence = `${answer.url} answered ${results?.length ?? "no"} results for ${count} keys`;
-  throw new CommandFailure(EXIT.failure, sentence);
+  throw failure(sentence);
 }
 
 async function readOne(cluster: Cluster, bucket: string, key: string, options: ReadOptions): Promise<ItemAnswer> {

@@ -21,7 +21,7 @@ import {
   openCluster,
   problemFailure,
 } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { visible, wordFor } from "../output/one-line.js";
 import { drawTrace, roleAndStateText, serverTimingLines, type TraceLine } from "../output/request-trace.js";
@@ -252,7 +252,7 @@ function writeValue(name: string, value: Buffer, contentType: string): void {
   }
   if (!isUtf8(value)) {
     const what = `${counted(value.length, "byte")} of ${contentType}`;
-    throw new CommandFailure(EXIT.failure, `${name}: ${what}, which a terminal cannot show; add > FILE to save them`);
+    throw failure(`${name}: ${what}, which a terminal cannot show; add > FILE to save them`);
   }
   const text = value.toString("utf8");
   const safe = visible(text);

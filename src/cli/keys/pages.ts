@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { countOf } from "../arguments.js";
 import { type Cluster, type ClusterRequest, type ClusterResponse, successOf } from "../connection/cluster.js";
 import { pagesFrom, SizedRequests } from "../connection/paging.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, failure } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { say } from "../output/terminal.js";
 
@@ -68,7 +68,7 @@ function pageOf<Item>(answer: ClusterResponse, { items: name }: Listing<Item>): 
   type PageBody = { keys64?: string[]; next?: string | null } & Partial<Record<typeof name, Item[]>>;
   const { [name]: items, keys64 = [], next } = successOf<PageBody>(answer);
   if (Array.isArray(items) && next !== undefined) return { items, keys64, next };
-  throw new CommandFailure(EXIT.failure, `${answer.url} answered without ${name}: is it a murmur node?`);
+  throw failure(`${answer.url} answered without ${name}: is it a murmur node?`);
 }
 
 /** Waits while the reader of stdout is slow. */

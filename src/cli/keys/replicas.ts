@@ -4,7 +4,7 @@
  */
 import type { ReplicasReport, StampReport } from "../../api/reports/reports.js";
 import { successOf } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { EXIT, type ExitCode, failure } from "../exit.js";
 import { paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { withLastCut } from "../output/width.js";
 import { openForKey, type ReadOptions } from "./get-put.js";
@@ -31,10 +31,7 @@ export async function getReplicas(bucket: string, key: string, options: ReadOpti
   const path = `/v1/replicas64/${bucket}/${Buffer.from(key).toString("base64url")}`;
   const answer = await cluster.ask({ method: "GET", path, query: { sort: options.sort, timeout: options.timeout } });
   if (answer.status === 404) {
-    throw new CommandFailure(
-      EXIT.failure,
-      `${answer.url} cannot show replicas: name a node of release 0.2.0 or later with --node`,
-    );
+    throw failure(`${answer.url} cannot show replicas: name a node of release 0.2.0 or later with --node`);
   }
   const report = successOf<ReplicasReport>(answer);
   const { replicas } = report;

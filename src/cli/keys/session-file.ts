@@ -8,7 +8,7 @@ import { MurmurError } from "../../client/errors.js";
 import { SESSION_TTL_MS, SeenKeys } from "../../client/sessions/seen-keys.js";
 import { ALL_OWNERS_TEXT } from "../../core/crdt/seen.js";
 import type { Cluster, ClusterRequest, ClusterResponse } from "../connection/cluster.js";
-import { CommandFailure, EXIT, usage } from "../exit.js";
+import { failure, usage } from "../exit.js";
 import { say, shown } from "../output/terminal.js";
 
 /** Sends a request about a key, within the session if the options name one. */
@@ -62,6 +62,6 @@ function saveSession(path: string, token: string): void {
     renameSync(next, path);
   } catch (error) {
     const sentence = `--session-file: the request was done, but the session cannot be saved: ${(error as Error).message}`;
-    throw new CommandFailure(EXIT.failure, sentence);
+    throw failure(sentence);
   }
 }

@@ -9,7 +9,7 @@ import { bytesText } from "../../util/words.js";
 import { timeoutMsIn } from "../arguments.js";
 import { type AskClusterLog, openClusterLog } from "../cluster-log/requests.js";
 import { type ClusterOptions, configPath, loadConfig, subjectOfFailure, Unanswered } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import {
   commandLine,
   counted,
@@ -159,7 +159,7 @@ export async function commit(plan: string | undefined, options: WaitOptions): Pr
   const ended = await settled(ask, begun, timeoutMs);
   printStatus(ended, options);
   if (begun.change === undefined || ended.version >= begun.change.version) return EXIT.ok;
-  throw new CommandFailure(EXIT.failure, `the change was cancelled: ${commandLine("log", [], {})} says by whom`);
+  throw failure(`the change was cancelled: ${commandLine("log", [], {})} says by whom`);
 }
 
 export async function status(options: WaitOptions): Promise<ExitCode> {

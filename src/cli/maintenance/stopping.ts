@@ -25,7 +25,7 @@ import {
 } from "../connection/cluster.js";
 import { targetNamed } from "../connection/each-node.js";
 import { askReadiness } from "../connection/readiness.js";
-import { CommandFailure, EXIT, type ExitCode, ignoreFailure } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, failure, ignoreFailure } from "../exit.js";
 import { commandLine, counted, paint, print, printJson, say } from "../output/terminal.js";
 
 export interface OkToStopOptions extends ClusterOptions {
@@ -183,12 +183,11 @@ export async function drain(id: string, options: ClusterOptions): Promise<ExitCo
     throw new CommandFailure(EXIT.unreachable, `${id} does not answer at ${url}: it is not running`, error.data);
   });
   const { code, drainMsMax = 0, pid } = jsonOf(answer) as { code?: string; drainMsMax?: number; pid?: number };
-  if (answer.status === 404)
-    throw new CommandFailure(EXIT.failure, `${id} runs a version without this command: send SIGTERM to its process`);
+  if (answer.status === 404) throw failure(`${id} runs a version without this command: send SIGTERM to its process`);
   // A node that is stopping already is waited for.
   if (answer.status !== 200 && code !== "draining") throw problemFailure(answer);
   const left = await leftOf(node, isLocalUrl(url) ? pid : undefined, drainMsMax + ANSWER_TIMEOUT_MS);
-  if (left !== undefined) throw new CommandFailure(EXIT.failure, `${id} is stopping, but ${left}: see its log`);
+  if (left !== undefined) throw failure(`${id} is stopping, but ${left}: see its log`);
   if (options.json) printJson({ node: id, stopped: true });
   else say(`${id} has stopped. To start it again: ${commandLine("node", [id], { config: options.config })}`);
   return EXIT.ok;

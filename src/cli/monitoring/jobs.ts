@@ -5,7 +5,7 @@ import type { JobsReport } from "../../api/reports/job-reports.js";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { askJson, type Cluster, type ClusterOptions, jsonOf, problemFailure } from "../connection/cluster.js";
 import { eachNode, exitCodeOfAll, reportOf, sayFailures } from "../connection/each-node.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { type ExitCode, failure } from "../exit.js";
 import { visible } from "../output/one-line.js";
 import { counted, grouped, paint, print, printJson, span, table } from "../output/terminal.js";
 
@@ -39,10 +39,7 @@ async function askJobs(node: Cluster): Promise<JobsReport> {
   if (answer.status === 404 || answer.status === 403) {
     const { version } = await askJson<ClusterStatus>(node, "/v1/cluster");
     if (/^0\.[123]\./.test(version)) {
-      throw new CommandFailure(
-        EXIT.failure,
-        `version ${version} does not report its jobs: upgrade the node to see them`,
-      );
+      throw failure(`version ${version} does not report its jobs: upgrade the node to see them`);
     }
   }
   throw problemFailure(answer);

@@ -5,7 +5,7 @@ import type { SlowReport, SlowRequest } from "../../api/reports/slow-reports.js"
 import { silenceText } from "../../util/words.js";
 import { checkBucket, countOf } from "../arguments.js";
 import { type ClusterOptions, openCluster, successOf } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { EXIT, type ExitCode, failure } from "../exit.js";
 import { invocation } from "../invocation.js";
 import { counted, grouped, paint, print, printJson, say, shown, table } from "../output/terminal.js";
 import { cut } from "../output/width.js";
@@ -30,7 +30,7 @@ export async function slow(options: SlowOptions): Promise<ExitCode> {
   if (bucket !== undefined) checkBucket(bucket);
   const request = { method: "GET", path: "/v1/cluster/slow", query: { bucket, id, limit: String(limit) } } as const;
   const answer = await (await openCluster(options)).ask(request);
-  if (answer.status === 404) throw new CommandFailure(EXIT.failure, TOO_OLD);
+  if (answer.status === 404) throw failure(TOO_OLD);
   const report = successOf<SlowReport>(answer);
   if (options.json) printJson(report);
   else printReport(report);

@@ -7,6 +7,7 @@
  */
 
 import type { MemberEvent, Rates, StatsEvent } from "../../api/reports/events.js";
+import { sumOf } from "../../util/exact-sum.js";
 import { countOf } from "../arguments.js";
 import { type ClusterOptions, type Target, targetsOf } from "../connection/cluster.js";
 import { EventFollower, type Loss } from "../connection/event-stream.js";
@@ -229,8 +230,8 @@ function totalsOf(all: readonly StatsEvent[]): Totals {
   const sum = (figure: (stats: StatsEvent) => number) => all.reduce((total, stats) => total + figure(stats), 0);
   const p99s = all.flatMap(({ requests }) => requests.p99Ms ?? []);
   return {
-    readsPerSecond: sum(({ perSecond }) => sumOf(perSecond.reads)),
-    writesPerSecond: sum(({ perSecond }) => sumOf(perSecond.writes)),
+    readsPerSecond: sum(({ perSecond }) => sumOf(Object.values(perSecond.reads))),
+    writesPerSecond: sum(({ perSecond }) => sumOf(Object.values(perSecond.writes))),
     failedPerSecond: sum(({ perSecond }) => failuresOf(perSecond.reads) + failuresOf(perSecond.writes)),
     hedgesPerSecond: sum(({ perSecond }) => perSecond.hedges.sent ?? 0),
     hedgesWonPerSecond: sum(({ perSecond }) => perSecond.hedges.won ?? 0),
@@ -296,7 +297,9 @@ const LEVELS = "▁▂▃▄▅▆▇█";
 
 function marksOf(watched: readonly WatchedNode[]): string {
   const loads = watched.map(({ stats }) =>
-    stats === undefined ? 0 : sumOf(stats.perSecond.reads) + sumOf(stats.perSecond.writes),
+    stats === undefined
+      ? 0
+      : sumOf(Object.values(stats.perSecond.reads)) + sumOf(Object.values(stats.perSecond.writes)),
   );
   const most = Math.max(1, ...loads);
   return watched.map((each, index) => `${each.node}${markOf(each, (loads[index] as number) / most)}`).join(" ");
@@ -311,12 +314,8 @@ function markOf({ state, stats }: WatchedNode, share: number): string {
   return paint("green", LEVELS[Math.min(LEVELS.length - 1, Math.floor(share * LEVELS.length))] as string);
 }
 
-function sumOf(rates: Rates): number {
-  return Object.values(rates).reduce((sum, rate) => sum + rate, 0);
-}
-
 function failuresOf({ ok: _ok, "not-found": _notFound, ...failures }: Rates): number {
-  return sumOf(failures);
+  return sumOf(Object.values(failures));
 }
 
 function weightedMedian(all: readonly StatsEvent[]): number | undefined {

@@ -1,9 +1,11 @@
 /**
  * What the nodes do, second by second, and a little traffic for them. Both run only while a page is looking.
  */
+
 import { randomInt } from "node:crypto";
-import type { Rates, StatsEvent } from "../../api/reports/events.js";
+import type { StatsEvent } from "../../api/reports/events.js";
 import type { HintsReport } from "../../api/reports/reports.js";
+import { sumOf } from "../../util/exact-sum.js";
 import { EventFollower } from "../connection/event-stream.js";
 import { EXPIRING } from "../lessons/experiments.js";
 import { pathOf, type Send } from "../lessons/requests.js";
@@ -88,7 +90,7 @@ export class Watch {
       const onEvent = (name: string, data: unknown) => {
         if (name !== "stats") return;
         const { reads, writes } = (data as StatsEvent).perSecond;
-        this.latest.set(id, { reads: sum(reads), writes: sum(writes) });
+        this.latest.set(id, { reads: sumOf(Object.values(reads)), writes: sumOf(Object.values(writes)) });
       };
       const follower = new EventFollower(
         { node: id, url },
@@ -113,8 +115,4 @@ export class Watch {
     }
     this.pending--;
   }
-}
-
-function sum(rates: Rates): number {
-  return Object.values(rates).reduce((all, rate) => all + rate, 0);
 }

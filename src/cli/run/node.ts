@@ -14,7 +14,7 @@ import type { NodeMessage, Numbered } from "../../testing/node-messages.js";
 import { checkNodeIds } from "../arguments.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
 import { expectNoDataInPackage, ignoreDataInGit } from "../connection/project.js";
-import { CommandFailure, EXIT, type ExitCode, onStopSignals } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals } from "../exit.js";
 import { printJson, sayFailure } from "../output/terminal.js";
 import { startTrouble } from "../setup/check-security-files.js";
 import { keepDataReadable } from "./default-cluster.js";
@@ -66,7 +66,7 @@ async function runNode(id: string, options: NodeOptions): Promise<ExitCode> {
   const started = new Promise<StartOutcome>((resolve) => startNode({ ...start, ...faults }, resolve));
   const outcome = await Promise.race([started, stopRequested]);
   if (outcome === undefined) return EXIT.ok;
-  if (!outcome.ok) throw new CommandFailure(EXIT.failure, `${id} cannot start: ${outcome.message}`);
+  if (!outcome.ok) throw failure(`${id} cannot start: ${outcome.message}`);
   ignoreDataInGit(dataDir);
   const { running } = outcome;
   running.onFatal((message) => {
@@ -132,7 +132,7 @@ async function checkedConfig(id: string, options: NodeOptions): Promise<ClusterC
   checkNodeIds([id], ids, sourceOf(path));
   if (options.data === undefined) expectNoDataInPackage(path, config.data);
   const trouble = (path === undefined ? undefined : startTrouble(config, id, path)) ?? runtimeTrouble();
-  if (trouble !== undefined) throw new CommandFailure(EXIT.failure, trouble);
+  if (trouble !== undefined) throw failure(trouble);
   return config;
 }
 

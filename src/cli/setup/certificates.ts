@@ -24,7 +24,7 @@ import {
   X509CertificateGenerator,
 } from "@peculiar/x509";
 import { nodeUri } from "../../core/config/cluster.js";
-import { CommandFailure, EXIT } from "../exit.js";
+import { failure } from "../exit.js";
 import type { NodeNames } from "./certificate-facts.js";
 
 /** A certificate and its private key, as PEM. */
@@ -124,7 +124,7 @@ async function signingWith(
   const signingAlgorithm = SIGNING_ALGORITHMS[kind];
   if (signingAlgorithm === undefined) {
     const remedy = "use a CA with RSA, P-256, P-384, P-521 or Ed25519, or let it issue the certificates itself";
-    throw new CommandFailure(EXIT.failure, `the key of the CA is ${kind}, which cannot sign here: ${remedy}`);
+    throw failure(`the key of the CA is ${kind}, which cannot sign here: ${remedy}`);
   }
   const pkcs8 = key.export({ type: "pkcs8", format: "der" });
   return {

@@ -5,7 +5,7 @@ import { writeFileSync } from "node:fs";
 import { EXACT_LINE } from "../../core/config/cluster.js";
 import { configPath, loadConfig } from "../connection/cluster.js";
 import { expectNoDataInPackage } from "../connection/project.js";
-import { CommandFailure, EXIT, type ExitCode, usage } from "../exit.js";
+import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { print, printJson, shown } from "../output/terminal.js";
 import { defaultFileForData } from "../run/default-cluster.js";
 
@@ -22,7 +22,7 @@ export async function init(options: { readonly redis?: "exact"; readonly json?: 
   try {
     writeFileSync(path, withRedisKeys(text, options.redis), { flag: "wx" });
   } catch (error) {
-    throw new CommandFailure(EXIT.failure, `cannot write the cluster file: ${(error as Error).message}`);
+    throw failure(`cannot write the cluster file: ${(error as Error).message}`);
   }
   const { cluster, data } = loadConfig(path);
   if (options.json) printJson({ file: path, cluster, data });

@@ -9,7 +9,7 @@ import type { ClusterConfig, TlsFiles } from "../../core/config/cluster.js";
 import { hashOfToken, newToken, tokenLine } from "../../server/edge/tokens.js";
 import { readSecret } from "../../server/system/secret-files.js";
 import { dayOf, isIssuer, NEW_AUTHORITY, notAfterMs } from "../../server/system/tls.js";
-import { CommandFailure, EXIT } from "../exit.js";
+import { failure } from "../exit.js";
 import { caExpiryOf, caExpiryWarning, certificatesIn, expiresSoon, lastDayOf, troubleOf } from "./certificate-facts.js";
 import type { Issued } from "./certificates.js";
 import { commonFiles, HOSTS, type NodeFiles, namesOf, nodeFilesOf } from "./host-folders.js";
@@ -233,8 +233,4 @@ function reasonToRenew({ cert }: TlsFiles, authority: Authority, change: Authori
   const endMs = notAfterMs(certificate);
   if (expiresSoon(endMs) && endMs < authority.endMs) return `it expires on ${dayOf(endMs)}`;
   return isIssuer(authority.certificate, certificate) ? undefined : "the old CA has signed it";
-}
-
-function failure(sentence: string): CommandFailure {
-  return new CommandFailure(EXIT.failure, sentence);
 }

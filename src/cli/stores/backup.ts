@@ -23,7 +23,7 @@ import { type JobResult, Snapshots } from "../../server/storage/backup-threads.j
 import { errorCode } from "../../server/storage/errors.js";
 import { checkNodeIds, timeoutMsIn } from "../arguments.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { EXIT, type ExitCode, failure } from "../exit.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
 import { missingRowsText, partsAt, restoredMembers } from "./backup-fit.js";
@@ -146,10 +146,7 @@ async function backupInTurn(
     const fresh = withRemedy(dir, () => NewBackup.ifFree(dir, cluster, openedMs ?? Date.now()));
     if (fresh !== undefined) return fresh;
     if (performance.now() >= untilMs) {
-      throw new CommandFailure(
-        EXIT.failure,
-        `another backup into ${dir} is running: wait for its end, or give a longer --timeout`,
-      );
+      throw failure(`another backup into ${dir} is running: wait for its end, or give a longer --timeout`);
     }
     if (isFirst) say(`another backup into ${dir} is running: waiting for its end, for at most ${timeout}`);
     // Two that try at the same moment can both fail, so their pauses differ.
@@ -223,8 +220,8 @@ export function withRemedy<Result>(dir: string, use: () => Result): Result {
     return use();
   } catch (error) {
     const code = errorCode(error);
-    if (error instanceof BackupError) throw new CommandFailure(EXIT.failure, error.message);
+    if (error instanceof BackupError) throw failure(error.message);
     if (code === "") throw error;
-    throw new CommandFailure(EXIT.failure, `the folder ${dir} cannot be used for backups: ${(error as Error).message}`);
+    throw failure(`the folder ${dir} cannot be used for backups: ${(error as Error).message}`);
   }
 }

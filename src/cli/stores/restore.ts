@@ -24,7 +24,7 @@ import { type CopyCounts, withBackup } from "../../server/storage/backup-rows.js
 import { restoreAll } from "../../server/storage/backup-threads.js";
 import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
-import { CommandFailure, EXIT, type ExitCode } from "../exit.js";
+import { CommandFailure, EXIT, type ExitCode, failure } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
 import { nodesNamed, type StoreOptions, sayDamage, withRemedy } from "./backup.js";
 import { missingRowsText, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
@@ -240,8 +240,4 @@ function absentMembers(storage: Pick<Storage, "durable">, config: ClusterConfig)
   const absent = members.filter((id) => !config.nodes.some((node) => node.id === id));
   if (absent.length === 0) return undefined;
   return `its members were ${members.join(", ")}; give ${absent.join(", ")} a line in the file too`;
-}
-
-function failure(sentence: string): CommandFailure {
-  return new CommandFailure(EXIT.failure, sentence);
 }

@@ -169,12 +169,8 @@ export class AgreedRead extends QuorumRequest<"prepare", ReadOutcome> {
   }
 
   private askProposer(): void {
-    const order = {
-      wanted: READING,
-      version: NO_VERSION,
-      level: this.request.level,
-      deadlineMs: this.calls.remainingMs,
-    };
+    const { level } = this.request;
+    const order = { wanted: READING, version: NO_VERSION, level, deadlineMs: this.calls.remainingMs };
     new ForwardedProposal(this.parts, this.place, order, (end) => {
       if ("failure" in end) this.done({ ok: false, failure: { ...end.failure, mayHaveApplied: false } });
       else this.answerWith(end.state);
@@ -291,12 +287,8 @@ class AgreedWrite {
   }
 
   private readPresent(onState: (state: Agreed | undefined) => void): void {
-    const order = {
-      wanted: READING,
-      version: NO_VERSION,
-      level: this.request.level,
-      deadlineMs: this.time.remainingMs,
-    };
+    const { level } = this.request;
+    const order = { wanted: READING, version: NO_VERSION, level, deadlineMs: this.time.remainingMs };
     new ForwardedProposal(this.parts, this.place, order, (end) => {
       if ("failure" in end) this.done({ ok: false, failure: end.failure });
       else onState(end.state);

@@ -17,7 +17,7 @@
 import { MalformedBytes, Reader, Writer, wordAt } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
 import { countBefore, joinSorted } from "../../util/sorted.js";
-import { compareStamps, isAmong, readStamp, type Stamp, writeStamp } from "./stamp.js";
+import { compareActors, compareStamps, isAmong, readStamp, type Stamp, writeStamp } from "./stamp.js";
 
 export interface Context {
   /** The highest stamp of each actor, in ascending order of actors, no actor twice. */
@@ -59,10 +59,6 @@ export function joinContexts(a: Context, b: Context): Context {
   const above = [...a.dots, ...b.dots].filter((dot) => !covers(upTo, dot)).sort(compareStamps);
   const dots = above.filter((dot, index) => index === 0 || compareStamps(above[index - 1] as Stamp, dot) !== 0);
   return { vector, dots };
-}
-
-function compareActors(a: Stamp, b: Stamp): number {
-  return a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0;
 }
 
 function laterStamp(ours: Stamp | undefined, theirs: Stamp | undefined): Stamp | undefined {

@@ -37,7 +37,7 @@ import {
 } from "./dot-store.js";
 import type { Forgotten, Lattice, View } from "./lattice.js";
 import type { OpRefusal, StampedChange, UnstampedChange } from "./operation.js";
-import { type Actor, compareStamps, isAmong, type Renaming, type Stamp } from "./stamp.js";
+import { type Actor, compareActors, compareStamps, isAmong, type Renaming, type Stamp } from "./stamp.js";
 import { StampPacker, StampUnpacker } from "./stamp-encoding.js";
 
 /** A pending increment under the stamp of its change. */
@@ -336,10 +336,6 @@ function writeReading(writer: Writer, { timeUs, sum }: Reading): void {
 
 function readReading(reader: Reader): Reading {
   return { timeUs: reader.u53(), sum: BigInt.asIntN(64, reader.u64()) };
-}
-
-function compareActors(a: Shard, b: Shard): number {
-  return a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0;
 }
 
 function mergeShard(a: Shard | undefined, b: Shard | undefined): Shard | undefined {

@@ -17,7 +17,7 @@
  * itself keeps what the client has seen of it (`removed`), until the context covers that. Other entries are not
  * affected.
  */
-import { countBefore, joinSorted } from "../../util/sorted.js";
+import { compareNames, countBefore, joinSorted } from "../../util/sorted.js";
 import {
   type Context,
   contextOfDot,
@@ -154,10 +154,6 @@ export function subtractContext(context: Context, seen: Context): Context {
   const dots = context.dots.filter((dot) => !covers(seen, dot));
   const isAll = vector.length === context.vector.length && dots.length === context.dots.length;
   return isAll ? context : { vector, dots };
-}
-
-function compareNames(a: Entry<DotStore>, b: Entry<DotStore>): number {
-  return a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
 }
 
 /** The entry of this name, if there is one. */

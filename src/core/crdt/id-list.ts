@@ -8,7 +8,7 @@
  *     id    | name 24 | number of stamps | the stamps
  */
 import { asBuffer, bytesToMapKey, MalformedBytes, NO_BYTES, Reader, Writer } from "../../util/bytes.js";
-import { countBefore, joinSorted } from "../../util/sorted.js";
+import { compareNames, countBefore, joinSorted } from "../../util/sorted.js";
 import { BODY_BYTES, type ChangeId, ID_BYTES } from "./operation.js";
 import { type Actor, compareStamps, isAmong, type Renaming, type Stamp } from "./stamp.js";
 import { isSameTable, StampPacker, type StampTable, StampUnpacker, writeStampTable } from "./stamp-encoding.js";
@@ -254,10 +254,6 @@ export class IdList {
 
 function nameOf({ id, body }: ChangeId): string {
   return bytesToMapKey(id) + bytesToMapKey(body);
-}
-
-function compareNames(a: IdempotentChange, b: IdempotentChange): number {
-  return a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
 }
 
 function compareNamesAt(a: Uint8Array, aAt: number, b: Uint8Array, bAt: number): number {

@@ -5,7 +5,9 @@
  * of an entry's bytes depends on nothing but the table of stamps (stamp-encoding.ts). So a new state is put together
  * from a few decoded entries and from *runs* of entries that are copied (packed-assembly.ts).
  */
+
 import { asBuffer, MalformedBytes, type NativeBuffer, Reader, Writer } from "../../util/bytes.js";
+import { lowerBound } from "../../util/sorted.js";
 import type { Context } from "./causal-context.js";
 import { compareRuns, Skimmer } from "./skimmer.js";
 import { isSameTable, type StampPacker, type StampTable, type StampUnpacker } from "./stamp-encoding.js";
@@ -256,13 +258,7 @@ export class PackedState<State extends WithContext, Entry extends Named> {
 
   /** The first index from `from` up to `to` whose name is not before `name`, or else `to`. */
   placeOf(name: string, from = 0, to = this.count): number {
-    let low = from;
-    for (let high = to; low < high; ) {
-      const middle = (low + high) >>> 1;
-      if (this.compareName(middle, name) < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return lowerBound(from, to, (index) => this.compareName(index, name) < 0);
   }
 
   /** Compares the name of an entry with that of an entry of another state. */

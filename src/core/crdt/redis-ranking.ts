@@ -5,6 +5,7 @@
  * asked, by an incremental quicksort (Paredes and Navarro, "Optimal incremental sorting", 2006). The first question
  * takes time in proportion to the set, and later ones use the partitions that earlier ones have left.
  */
+import { lowerBound } from "../../util/sorted.js";
 
 export type Scored = readonly [member: string, score: number];
 
@@ -54,13 +55,7 @@ export class Ranking {
 
   /** The number of first entries for which `isBefore` is true. It must be false for all later ones. */
   countBefore(isBefore: (entry: Scored) => boolean): number {
-    let low = 0;
-    for (let high = this.size; low < high; ) {
-      const middle = (low + high) >>> 1;
-      if (isBefore(this.at(middle))) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return lowerBound(0, this.size, (rank) => isBefore(this.at(rank)));
   }
 
   /** The rank that an entry has, or would have. The entries on both sides of that place are settled afterwards. */

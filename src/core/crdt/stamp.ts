@@ -62,3 +62,7 @@ export interface Renaming {
 
 /** The clocks that make the stamps of a cluster usually differ by less. */
 export const CLOCKS_DIFFER_MS = 100;
+
+export function compareActors(a: { readonly actor: Actor }, b: { readonly actor: Actor }): number {
+  return a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : 0;
+}

@@ -57,12 +57,7 @@ export function entryOf(
   return { version, actor, isRebuilding, status, suspecters };
 }
 
-/** The join of two tables. Returns `a` ITSELF when `b` adds nothing new. */
-export function mergeTables(a: MemberTable, b: MemberTable): MemberTable {
-  return mergeAmong(b, a, b);
-}
-
-/** Like `mergeTables`, but takes from `b` only the members in `known`. */
+/** Joins `a` with those members of `b` that are in `known`. Returns `a` ITSELF when they add nothing new. */
 export function mergeAmong(known: { has(node: NodeId): boolean }, a: MemberTable, b: MemberTable): MemberTable {
   let merged: Map<NodeId, MemberEntry> | undefined;
   for (const [node, theirs] of b) {

@@ -16,6 +16,7 @@ import {
   fixedCountOf,
   type Hedge,
   type NodeConfig,
+  ownersCount,
   type Replication,
 } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
@@ -23,7 +24,6 @@ import type { PeerSettings } from "../membership/peer-settings.js";
 import type { NodeId, PeerAddress } from "../ports.js";
 import { storedNameOf } from "../ring/generations.js";
 import type { Layout } from "../ring/layout.js";
-import { totalOf } from "../ring/missing-copies.js";
 import { type Ring, replicationText } from "../ring/ring.js";
 import { PHASES, type Topology } from "../ring/topology.js";
 
@@ -107,7 +107,7 @@ function withInherited(bucket: BucketConfig, defaults: BucketConfig): BucketConf
     if (!inherits.includes(use)) return bucket.consistency[use];
     const level = defaults.consistency[use];
     // The bucket may have fewer replicas than the defaults, and the checks of a cluster file do not know it.
-    return (fixedCountOf(level) ?? 0) > totalOf(bucket.replication) ? "ALL" : level;
+    return (fixedCountOf(level) ?? 0) > ownersCount(bucket.replication) ? "ALL" : level;
   };
   const hedgeFor = (part: keyof Hedge): Hedge =>
     (inherits.includes("hedge") || inherits.includes(`hedge.${part}`) ? defaults : bucket).hedge;

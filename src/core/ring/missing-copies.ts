@@ -2,7 +2,7 @@
  * Where a cluster file asks for more copies than the layout has. A restart never changes the layout, so an operator who
  * has only edited the file may count on copies that do not exist.
  */
-import type { ClusterConfig, Replication } from "../config/cluster.js";
+import { type ClusterConfig, ownersCount, type Replication } from "../config/cluster.js";
 import { replicationText } from "./ring.js";
 
 export interface MissingCopies {
@@ -31,15 +31,10 @@ export function missingCopiesOf(
 
 /** Whether a replication has fewer copies than another: in all, or in one datacenter if both name datacenters. */
 export function hasFewerCopies(replication: Replication, other: Replication): boolean {
-  if (typeof replication === "number" || typeof other === "number") return totalOf(replication) < totalOf(other);
+  if (typeof replication === "number" || typeof other === "number")
+    return ownersCount(replication) < ownersCount(other);
   const copies = new Map(Object.entries(replication));
   return Object.entries(other).some(([datacenter, count]) => (copies.get(datacenter) ?? 0) < count);
-}
-
-export function totalOf(replication: Replication): number {
-  return typeof replication === "number"
-    ? replication
-    : Object.values(replication).reduce((sum, each) => sum + each, 0);
 }
 
 /**

@@ -12,6 +12,7 @@
  */
 
 import { assert } from "../../util/assert.js";
+import { sumOf } from "../../util/exact-sum.js";
 import { type Random, shuffled } from "../../util/seeded-random.js";
 import type { Replication } from "../config/cluster.js";
 import { type OwnerTable, rebalance, SlotAssignment } from "./assignment.js";
@@ -49,8 +50,8 @@ const WHOLE = 1e-7;
  */
 function sharesOf(group: Group, owned: readonly number[]): number[] {
   const exact = exactShares(group);
-  const rackShares = group.racks.map((rack) => withinRack(group, sum(rack.map((member) => exact[member] as number))));
-  const rackOwned = group.racks.map((rack) => sum(rack.map((member) => owned[member] as number)));
+  const rackShares = group.racks.map((rack) => withinRack(group, sumOf(rack.map((member) => exact[member] as number))));
+  const rackOwned = group.racks.map((rack) => sumOf(rack.map((member) => owned[member] as number)));
   const rackTotals = rounded(rackShares, rackOwned, group.partitions * group.replicas);
   const shares = new Array<number>(exact.length).fill(0);
   for (const [number, rack] of group.racks.entries()) {
@@ -68,9 +69,9 @@ function exactShares(group: Group): number[] {
   const { partitions, replicas, capacities, racks } = group;
   const highest = partitions / Math.min(...capacities);
   const share = (member: number, level: number) => Math.min(partitions, level * (capacities[member] as number));
-  const volume = (rack: readonly number[], level: number) => sum(rack.map((member) => share(member, level)));
+  const volume = (rack: readonly number[], level: number) => sumOf(rack.map((member) => share(member, level)));
   const common = levelFor(partitions * replicas, highest, (level) =>
-    sum(racks.map((rack) => withinRack(group, volume(rack, level)))),
+    sumOf(racks.map((rack) => withinRack(group, volume(rack, level)))),
   );
   const exact = new Array<number>(capacities.length).fill(0);
   for (const rack of racks) {
@@ -106,7 +107,7 @@ function rounded(shares: readonly number[], owned: readonly number[], total: num
   const fraction = (index: number) => (shares[index] as number) - (wholes[index] as number);
   const fractional = shares.flatMap((_, index) => (fraction(index) > 0 ? [index] : []));
   fractional.sort((a, b) => ownsMore(b) - ownsMore(a) || fraction(b) - fraction(a) || a - b);
-  const missing = total - sum(wholes);
+  const missing = total - sumOf(wholes);
   assert(missing >= 0 && missing <= fractional.length, "shares can be rounded to their total");
   for (const index of fractional.slice(0, missing)) wholes[index] = (wholes[index] as number) + 1;
   return wholes;
@@ -115,12 +116,6 @@ function rounded(shares: readonly number[], owned: readonly number[], total: num
 function snapped(share: number): number {
   const whole = Math.round(share);
   return Math.abs(share - whole) < WHOLE ? whole : share;
-}
-
-function sum(numbers: readonly number[]): number {
-  let total = 0;
-  for (const number of numbers) total += number;
-  return total;
 }
 
 interface Located {

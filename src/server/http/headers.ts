@@ -13,7 +13,7 @@
 
 import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import { base64urlDecoded } from "../../api/address.js";
+import { base64Decoded } from "../../api/address.js";
 import { ENVELOPE_TYPE } from "../../api/headers.js";
 import { badParameter, badRequest, Problem } from "../../api/problem.js";
 import { contextText, isPrintable, UNKNOWN_TYPE } from "../../api/value-json.js";
@@ -73,7 +73,7 @@ export function clientContextOf(edge: Edge, owner: ContextKey, text: string, nam
 
 function contextFrom(edge: Edge, owner: ContextKey, text: string, name: string): Context | Problem {
   const { contextBytesMax } = edge.limits;
-  const bytes = base64urlDecoded(text);
+  const bytes = base64Decoded(text, "base64url");
   if (bytes !== undefined && bytes.length > contextBytesMax) {
     return badRequest(`${name} has ${bytes.length} bytes; the limit is ${contextBytesMax}: ${REMEDY}`);
   }

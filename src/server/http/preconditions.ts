@@ -6,7 +6,7 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import { base64urlDecoded } from "../../api/address.js";
+import { base64Decoded } from "../../api/address.js";
 import { badRequest, ONLY_AGREED, Problem } from "../../api/problem.js";
 import type { BucketConfig } from "../../core/config/cluster.js";
 import { type ContextKey, decodeContextToken, isContextOf, lastStampOf } from "../../core/crdt/causal-context.js";
@@ -98,7 +98,7 @@ export function conditionOfItem(
 }
 
 function versionIn(tag: string, owner: ContextKey): Stamp | undefined {
-  const token = tag.startsWith('"') ? base64urlDecoded(tag.slice(1, -1)) : undefined;
+  const token = tag.startsWith('"') ? base64Decoded(tag.slice(1, -1), "base64url") : undefined;
   const context = token === undefined ? undefined : decodeContextToken(token);
   if (token === undefined || context === undefined || !isContextOf(owner, token)) return undefined;
   return lastStampOf(context);

@@ -20,7 +20,7 @@ import type { Mergers } from "../edge/budgeted-reads.js";
 import type { Edge } from "../edge/edge.js";
 import { prefers } from "./headers.js";
 
-export interface SiblingsBody {
+export interface TypedBody {
   readonly contentType: string;
   readonly body: Uint8Array;
 }
@@ -36,7 +36,7 @@ export function siblingsBody(
   context: string,
   tag: string,
   accept: string | undefined,
-): SiblingsBody {
+): TypedBody {
   if (siblingsType(accept) === MULTIPART_TYPE) return multipart(contents, tag);
   const json = JSON.stringify({ siblings: contents.map(valueJson), context } satisfies SiblingsAnswer);
   return { contentType: JSON_TYPE, body: Buffer.from(json) };
@@ -47,7 +47,7 @@ export function siblingsType(accept: string | undefined): string {
   return prefers(accept, JSON_TYPE, MULTIPART_TYPE) ? JSON_TYPE : MULTIPART_TYPE;
 }
 
-function multipart(contents: readonly Content[], tag: string): SiblingsBody {
+function multipart(contents: readonly Content[], tag: string): TypedBody {
   const boundary = boundaryFor(contents, tag);
   const parts = contents.flatMap(({ contentType, value }) => [
     Buffer.from(`--${boundary}\r\nContent-Type: ${contentTypeToSend(contentType)}\r\n\r\n`),

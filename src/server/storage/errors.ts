@@ -11,6 +11,7 @@
  */
 
 import { StorageDamage, type StorageError } from "../../core/ports.js";
+import { messageOf } from "../../util/text.js";
 import { NoSqliteError } from "./sqlite-library.js";
 import { markSuspect } from "./suspect-mark.js";
 
@@ -127,7 +128,3 @@ const OPEN_REMEDIES: ReadonlyArray<readonly [RegExp, string]> = [
   ],
   [/^SQLITE_IOERR|^EIO/, "cannot be read or written: check the disk, or choose a directory on another one"],
 ];
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}

@@ -4,7 +4,9 @@
  * A thread reads its code from the disk when it starts, so it is only started while that code is still this node's.
  * Whatever keeps a thread from working reaches its owner as one reason.
  */
+
 import { Worker, type WorkerOptions } from "node:worker_threads";
+import { messageOf } from "../../util/text.js";
 import { LateFile } from "./late-file.js";
 
 export interface ThreadListener<Message> {
@@ -43,8 +45,4 @@ export class ThreadFile extends LateFile {
     worker.on("exit", () => listener.onEnd(reason));
     return worker;
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -2,8 +2,10 @@
  * How the cores of this machine spend their time. A tail that was measured on full cores, or on a virtual machine whose
  * host took them away, says little about the store.
  */
+
 import { readFileSync } from "node:fs";
 import { cpus } from "node:os";
+import { sumOf } from "../../util/exact-sum.js";
 
 /** Sums over all cores that this process may use, in any one unit. */
 export interface MachineTime {
@@ -47,8 +49,4 @@ export function machineTimeIn(stat: string, status: string): MachineTime {
 export function added(total: MachineTime, more: MachineTime, sign: 1 | -1 = 1): MachineTime {
   const stolen = more.stolen === undefined ? undefined : (total.stolen ?? 0) + sign * more.stolen;
   return { all: total.all + sign * more.all, idle: total.idle + sign * more.idle, stolen };
-}
-
-function sumOf(values: readonly number[]): number {
-  return values.reduce((sum, value) => sum + value, 0);
 }

@@ -2,8 +2,10 @@
  * The plan of a load test: which requests are sent, how many and for how long. The same plan with the same seed gives
  * the same requests at the same times.
  */
+
 import { assert } from "../../util/assert.js";
 import { below, fraction, type Random } from "../../util/seeded-random.js";
+import { lowerBound } from "../../util/sorted.js";
 
 /**
  * When requests are due.
@@ -164,17 +166,8 @@ function zipfian(keys: number): DrawKey {
     sum += (rank + 1) ** -ZIPF_EXPONENT;
     sums[rank] = sum;
   }
-  return (random) => firstAbove(sums, fraction(random) * sum);
-}
-
-/** Binary search: the first index whose value is larger than `value`. */
-function firstAbove(sorted: Float64Array, value: number): number {
-  let low = 0;
-  let high = sorted.length - 1;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((sorted[middle] as number) > value) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return (random) => {
+    const drawn = fraction(random) * sum;
+    return lowerBound(0, keys - 1, (rank) => (sums[rank] as number) <= drawn);
+  };
 }

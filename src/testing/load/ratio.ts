@@ -5,7 +5,9 @@
  * independent samples, but rounds nearly are. The spread comes from drawing whole rounds again and again, with
  * repetition (a block bootstrap). A round is drawn for both sides together, because they had the same disturbances.
  */
+
 import { below, SeededRandom } from "../../util/seeded-random.js";
+import { lowerBound } from "../../util/sorted.js";
 import { BUCKETS, type Counts, merged, middleMs } from "./report.js";
 
 /** With fewer rounds, chance alone makes one side the faster in all of them too often. */
@@ -66,12 +68,5 @@ function sumsOf(counts: Counts): Float64Array {
 function quantileMs(rounds: readonly Float64Array[], share: number): number {
   const upTo = (bucket: number) => rounds.reduce((sum, sums) => sum + (sums[bucket] as number), 0);
   const rank = Math.ceil(share * upTo(BUCKETS - 1) - 1e-9);
-  let low = 0;
-  let high = BUCKETS - 1;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (upTo(middle) >= rank) high = middle;
-    else low = middle + 1;
-  }
-  return middleMs(low);
+  return middleMs(lowerBound(0, BUCKETS - 1, (bucket) => upTo(bucket) < rank));
 }

@@ -9,8 +9,8 @@ import {
   encodeTable,
   type MemberEntry,
   type MemberTable,
+  mergeAmong,
   mergeEntries,
-  mergeTables,
   NO_MEMBERS,
   refuted,
   SUSPECTERS_MAX,
@@ -36,6 +36,7 @@ const entry: fc.Arbitrary<MemberEntry> = fc.oneof(
 );
 const table: fc.Arbitrary<MemberTable> = fc.array(fc.tuple(node, entry), { maxLength: 5 }).map((all) => new Map(all));
 
+const mergeTables = (a: MemberTable, b: MemberTable) => mergeAmong(b, a, b);
 joinLaws({ name: "members", bottom: NO_MEMBERS, merge: mergeTables, encode: encodeTable, decode: decodeTable }, table);
 
 test("an entry is about twenty bytes", () => assert.equal(encodeEntry("n1", ALIVE).length, 20));

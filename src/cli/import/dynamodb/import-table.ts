@@ -7,7 +7,7 @@
 import { own } from "../../../server/dynamodb/values/value.js";
 import { countOf } from "../../arguments.js";
 import { type ClusterOptions, openCluster } from "../../connection/cluster.js";
-import { CommandFailure, EXIT, type ExitCode } from "../../exit.js";
+import { EXIT, type ExitCode, failure } from "../../exit.js";
 import { inOneLine } from "../../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson } from "../../output/terminal.js";
 import { CONCURRENCY_MAX, FAILED_AT_START_MAX, showFailure } from "../import.js";
@@ -72,10 +72,7 @@ class TableImport {
       if (this.stored > 0 || this.failed < FAILED_AT_START_MAX) continue;
       await this.sendRound();
       if (this.stored === 0) {
-        throw new CommandFailure(
-          EXIT.failure,
-          `the first ${this.failed} items have all failed; is this an export of that table?`,
-        );
+        throw failure(`the first ${this.failed} items have all failed; is this an export of that table?`);
       }
     }
   }

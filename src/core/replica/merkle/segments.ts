@@ -13,6 +13,7 @@
  */
 
 import { compareBytes } from "../../../util/bytes.js";
+import { countBefore } from "../../../util/sorted.js";
 import type { Limits } from "../../config/limits.js";
 import type { Row, World } from "../../ports.js";
 import type { Span } from "../../rpc/messages.js";
@@ -250,14 +251,7 @@ function sumOfRows(rows: readonly Row[]): Sum {
 
 /** The index of the segment in which a position lies; that of the first or the last one if it lies outside the leaf. */
 function indexAt({ segments }: SegmentedLeaf, position: Uint8Array): number {
-  let low = 0;
-  let high = segments.length;
-  while (high - low > 1) {
-    const middle = (low + high) >>> 1;
-    if (compareBytes((segments[middle] as Segment).from, position) <= 0) low = middle;
-    else high = middle;
-  }
-  return low;
+  return Math.max(0, countBefore(segments, ({ from }) => compareBytes(from, position) <= 0) - 1);
 }
 
 /** The segments of a leaf that a span touches: those with the indexes `first` to `end` - 1. */

@@ -12,7 +12,6 @@ import {
   type Address,
   BUCKET_NAME_EXPECTED,
   base64Decoded,
-  base64urlDecoded,
   isBinaryKey,
   isBucketName,
   keyMistake,
@@ -105,7 +104,7 @@ function valueBytesOf(fields: Fields, place: string): Uint8Array {
     refuseExtra(fields, place, ["value"], "give it or json, not both");
     return bytesOfJson(fields, place);
   }
-  const value = typeof fields.value === "string" ? base64Decoded(fields.value) : undefined;
+  const value = typeof fields.value === "string" ? base64Decoded(fields.value, "base64") : undefined;
   if (value !== undefined) return value;
   throw refusal(`${place}.value`, "takes the bytes in base64, with its padding; for a JSON value, use the field json");
 }
@@ -515,7 +514,7 @@ function bytesOfText(text: unknown, place: string): Uint8Array {
 }
 
 function bytesOfBase64(text: unknown, place: string): Uint8Array {
-  const bytes = typeof text === "string" ? base64urlDecoded(text) : undefined;
+  const bytes = typeof text === "string" ? base64Decoded(text, "base64url") : undefined;
   if (bytes === undefined) throw refusal(place, "takes the key's bytes in base64url without padding");
   return bytes;
 }

@@ -3,7 +3,7 @@
  */
 
 import type { IndexAddress } from "../../../api/address.js";
-import { addressJson, BUCKET_NAME_EXPECTED, base64urlDecoded, isBucketName } from "../../../api/address.js";
+import { addressJson, BUCKET_NAME_EXPECTED, base64Decoded, isBucketName } from "../../../api/address.js";
 import { FOUND_PAGE, type FoundAnswer, type FoundPageAnswer } from "../../../api/answers.js";
 import { badParameter, badRequest, Problem, quoted } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
@@ -103,7 +103,7 @@ function pageTokenOf(scope: string, place: Uint8Array): string {
 }
 
 function placeIn(scope: string, token: string): Uint8Array | Problem {
-  const bytes = base64urlDecoded(token) ?? new Uint8Array();
+  const bytes = base64Decoded(token, "base64url") ?? new Uint8Array();
   const place = bytes.subarray(CHECKSUM_BYTES);
   if (equalBytes(bytes.subarray(0, CHECKSUM_BYTES), checksumOf(scope, place))) return place;
   return badParameter("after", " takes the next of a page of this index, unchanged, with the same equal and reverse");

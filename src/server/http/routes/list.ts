@@ -3,7 +3,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { base64urlDecoded } from "../../../api/address.js";
+import { base64Decoded } from "../../../api/address.js";
 import { KEY_PAGE, type KeyPageAnswer } from "../../../api/answers.js";
 import { badParameter, Problem } from "../../../api/problem.js";
 import { parseQuery } from "../../../api/query.js";
@@ -18,7 +18,7 @@ import { sendFailure } from "./read-key.js";
 
 /** The position in a page token; undefined if `text` is not one of this bucket. */
 export function readPageToken(bucket: string, text: string): ListPosition | undefined {
-  const bytes = base64urlDecoded(text);
+  const bytes = base64Decoded(text, "base64url");
   const position = bytes && positionIn(bucket, bytes);
   if (position === undefined || position.key.length === 0) return position;
   // The position is checked too, because anybody can compute the checksum.

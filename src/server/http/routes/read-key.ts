@@ -17,7 +17,6 @@ import { contentTypeToSend, expiryText, valueJson } from "../../../api/value-jso
 import type { Failure, ReadRequest } from "../../../core/coordinator/coordinator.js";
 import { seenIn } from "../../../core/coordinator/sessions.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
-import type { Content } from "../../../core/crdt/lattice.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { problemOf } from "../../edge/failure-problems.js";
@@ -35,13 +34,7 @@ import { rememberingParser } from "../repeated-query.js";
 import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
 import { guarded, sendProblem, sendTogether } from "../server/responses.js";
-import {
-  type MergedOutcome,
-  mergeSiblings,
-  type SiblingsBody,
-  siblingsBody,
-  siblingsType,
-} from "../sibling-answers.js";
+import { type MergedOutcome, mergeSiblings, siblingsBody, siblingsType, type TypedBody } from "../sibling-answers.js";
 import { BYTES_SCHEMA, DATA_PROBLEMS, type DataRoute, type HttpCall, keyAnswer } from "./data-route.js";
 
 export const GET_VALUE: DataRoute = {
@@ -206,11 +199,12 @@ function answer(
     list.push(...REVALIDATE, "Content-Type", ENVELOPE_TYPE, "Content-Length", String(Buffer.byteLength(body)));
     sendTogether(edge, response, STATUS_OF[Math.min(contents.length, 2)] as number, list, body);
   } else if (contents.length > 1) {
-    sendSiblings(edge, response, list, siblingsBody(contents, text, etag, accept));
+    sendStored(edge, response, 300, list, siblingsBody(contents, text, etag, accept));
   } else if (content === undefined) {
     sendProblem(edge, response, new Problem("not-found", "this key has no value", list));
   } else {
-    sendContent(edge, response, list, content);
+    const contentType = contentTypeToSend(content.contentType);
+    sendStored(edge, response, 200, list, { contentType, body: asBuffer(content.value) });
   }
 }
 
@@ -229,19 +223,17 @@ function formOf({ view: { contents }, isMerged }: Found, accept: string | undefi
 /** The status for no value, one value, and several. */
 const STATUS_OF = [404, 200, 300];
 
-function sendSiblings(edge: HttpEdge, response: HttpResponse, headers: string[], siblings: SiblingsBody): void {
-  const { contentType, body } = siblings;
+function sendStored(
+  edge: HttpEdge,
+  response: HttpResponse,
+  status: number,
+  headers: string[],
+  stored: TypedBody,
+): void {
+  const { contentType, body } = stored;
   headers.push(...REVALIDATE, ...ISOLATE, "Content-Type", contentType, "Content-Length", String(body.length));
   if (isActiveContent(contentType)) headers.push("Content-Disposition", "attachment");
-  sendTogether(edge, response, 300, headers, body);
-}
-
-function sendContent(edge: HttpEdge, response: HttpResponse, headers: string[], content: Content): void {
-  const contentType = contentTypeToSend(content.contentType);
-  const { value } = content;
-  headers.push(...REVALIDATE, ...ISOLATE, "Content-Type", contentType, "Content-Length", String(value.length));
-  if (isActiveContent(contentType)) headers.push("Content-Disposition", "attachment");
-  sendTogether(edge, response, 200, headers, asBuffer(value));
+  sendTogether(edge, response, status, headers, body);
 }
 
 /** A cache may keep an answer and must ask again before it uses it. */

@@ -41,15 +41,12 @@ export function saysNothing(body: Uint8Array): boolean {
  * its end. Returns a problem if the node has no room for the request.
  */
 export function withBody<Parsed>(
-  {
-    edge,
-    request,
-    response,
-  }: { readonly edge: HttpEdge; readonly request: HttpRequest; readonly response: HttpResponse },
+  call: { readonly edge: HttpEdge; readonly request: HttpRequest; readonly response: HttpResponse },
   limit: BodyLimit,
   parse: (body: Uint8Array) => Parsed | Problem,
   run: (parsed: Parsed, bodyBytes: number) => void,
 ): Problem | undefined {
+  const { edge, request, response } = call;
   const bodyBytes = expectedBytes(request.headers, limit.bytesMax);
   const refusal = edge.enter(bodyBytes);
   if (refusal !== undefined) return refusal;
@@ -81,7 +78,13 @@ export function readBody(
   { what, bytesMax }: BodyLimit,
   done: (body: Uint8Array | undefined) => void,
 ): void {
-  if (request instanceof FramedRequest) return takeBody(edge, request, response, { what, bytesMax }, done);
+  const tooLarge = (bytes: string) => new Problem("too-large", `${what} of ${bytes} bytes; the limit is ${bytesMax}`);
+  // The body of a request in a frame has arrived with it.
+  if (request instanceof FramedRequest) {
+    if (request.body.length <= bytesMax) return done(request.body);
+    refuse(edge, request, response, tooLarge(String(request.body.length)));
+    return done(undefined);
+  }
   const pieces = new Pieces();
   let length = 0;
   const finish = (body: Uint8Array | undefined): void => {
@@ -90,7 +93,7 @@ export function readBody(
     done(body);
   };
   const refuseLength = (bytes: string): void => {
-    refuse(edge, request, response, tooLarge(what, bytes, bytesMax), length);
+    refuse(edge, request, response, tooLarge(bytes), length);
     finish(undefined);
   };
   const onData = (chunk: Uint8Array): void => {
@@ -103,31 +106,10 @@ export function readBody(
   const onGone = (): void => finish(undefined);
 
   const declared = request.headers["content-length"];
-  if (declared !== undefined && Number(declared) > bytesMax) {
-    refuseLength(declared);
-    return;
-  }
+  if (declared !== undefined && Number(declared) > bytesMax) return refuseLength(declared);
   if (request.headers.expect?.toLowerCase().includes("100-continue")) (response as ServerResponse).writeContinue();
   edge.readingBody.add(response);
   request.on("error", ignore).on("data", onData).on("end", onEnd).on("close", onGone);
-}
-
-/** Does what `readBody` does, for a request in a frame, whose body has arrived with it. */
-function takeBody(
-  edge: HttpEdge,
-  request: FramedRequest,
-  response: HttpResponse,
-  { what, bytesMax }: BodyLimit,
-  done: (body: Uint8Array | undefined) => void,
-): void {
-  const { body } = request;
-  if (body.length <= bytesMax) return done(body);
-  refuse(edge, request, response, tooLarge(what, String(body.length), bytesMax));
-  done(undefined);
-}
-
-function tooLarge(what: string, bytes: string, bytesMax: number): Problem {
-  return new Problem("too-large", `${what} of ${bytes} bytes; the limit is ${bytesMax}`);
 }
 
 /**
