@@ -12,6 +12,8 @@ import type { Access } from "./store.js";
 export interface StoreClient {
   read(key: string, level: Level): Promise<unknown>;
   write(key: string, value: string, level: Level): Promise<unknown>;
+  readMany?(keys: readonly string[], level: Level): Promise<unknown[]>;
+  writeMany?(keys: readonly string[], value: string, level: Level): Promise<unknown>;
 }
 
 export interface CassandraDriver {
@@ -70,10 +72,14 @@ export async function clientOf(access: Access): Promise<StoreClient> {
 
 async function murmur(access: Access): Promise<StoreClient> {
   const MurmurClient = await clientIn(access);
-  const bucket = new MurmurClient({ nodes: access.addresses, token: access.token }).bucket("values");
+  const db = new MurmurClient({ nodes: access.addresses, token: access.token });
+  const bucket = db.bucket("values");
   return {
     read: async (key, consistency) => (await bucket.get(key, { consistency })).value,
     write: (key, value, consistency) => bucket.put(key, value, { consistency }),
+    readMany: async (keys, consistency) => (await bucket.getMany(keys, { consistency })).map(({ value }) => value),
+    writeMany: (keys, value, consistency) =>
+      db.batch({ writes: keys.map((key) => ({ bucket: "values", key, value })), consistency, partial: false }),
   };
 }
 

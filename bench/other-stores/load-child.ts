@@ -38,17 +38,25 @@ async function load(order: LoadOrder): Promise<LoadReport> {
   const client = await filled;
   const value = "v".repeat(order.valueBytes);
   const { arrivals, lastingMs } = order;
-  const { readShare, level, distribution = "uniform" } = order.requests;
+  const { readShare, level, distribution = "uniform", keysPerCall } = order.requests;
   const draw = drawKey(distribution, order.keys);
   const took = new Histogram();
   let failures = 0;
   let complaint: string | undefined;
   const cpuBefore = process.cpuUsage();
   const beginMs = performance.now();
+  const sendMany = async (first: number, length: number) => {
+    const keys = Array.from({ length }, (_, index) => keyOf((first + index) % order.keys));
+    if (!happens(random, readShare)) return void (await client.writeMany?.(keys, value, level));
+    const found = await client.readMany?.(keys, level);
+    if (found?.filter((each) => each === value).length !== length) throw new Error("other values were read");
+  };
   const send: Send = async (dueMs) => {
-    const key = keyOf(draw(random));
+    const index = draw(random);
+    const key = keyOf(index);
     try {
-      if (!happens(random, readShare)) await client.write(key, value, level);
+      if (keysPerCall !== undefined) await sendMany(index, keysPerCall);
+      else if (!happens(random, readShare)) await client.write(key, value, level);
       else if ((await client.read(key, level)) !== value) throw new Error("another value was read");
     } catch (error) {
       failures++;

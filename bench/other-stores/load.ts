@@ -11,6 +11,8 @@ export interface Requests {
   readonly level: Level;
   /** That of the keys. The default is `uniform`. */
   readonly distribution?: Distribution;
+  /** If it is set, each call is a `getMany` or a batch of so many keys. Only MurmurDB takes these. */
+  readonly keysPerCall?: number;
 }
 
 /** A closed loop, or an open one whose requests leave when they are due, however late the answers are. */

@@ -28,12 +28,16 @@ const READS: readonly Load[] = [
   [READ_ONE, 64],
   [READ_QUORUM, 16],
 ];
+const TEN_KEYS: readonly Load[] = [READ_ONE, READ_QUORUM, WRITE_QUORUM].map((kind) => [
+  { ...kind, name: `ten-${kind.name}`, keysPerCall: 10 },
+  16,
+]);
 
 export const SETUPS_NOTE =
-  "os: `durability: os`. tokens: the same, with an access token. synced: the default durability, which reads do not notice.";
+  "os: `durability: os`. tokens: the same, with an access token. synced: the default durability, which reads do not notice. ten: getMany, or a batch, of ten keys.";
 
 export const COST_CASES: readonly CostCase[] = [
-  ...casesOf("os", { durability: "os" }, [...WRITES, ...READS]),
+  ...casesOf("os", { durability: "os" }, [...WRITES, ...READS, ...TEN_KEYS]),
   ...casesOf("tokens", { durability: "os", hasTokens: true }, [...WRITES, ...READS]),
   ...casesOf("synced", { durability: "group" }, WRITES),
 ];

@@ -44,7 +44,7 @@ test("each kind of request is kept without its values, but no long poll; Redis' 
     return (await slow())[0]?.protocol === "frames";
   });
   const before = (await slow()).length;
-  await node.db.bucket("users").getMany(["ada", "eve"]);
+  await node.db.batch({ reads: ["ada", "eve"].map((key) => ({ bucket: "users", key })) });
   const body = JSON.stringify({ reads: [{ bucket: "a", key: "k" }] });
   await ask("/v1/transaction", { method: "POST", headers: { "content-type": "application/json" }, body });
   for (const path of ["r/partitions/p", "users/keys", "users/indexes/i", "users/changes", "users/changes?wait=1ms"]) {
