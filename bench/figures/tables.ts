@@ -162,12 +162,29 @@ function machineText({ measured: { build, date, node, cores, machine } }: Saved)
   return `All figures are of commit \`${build}\`, measured on ${date.slice(0, 10)} with Node.js ${node.slice(1)}. ${where}\n`;
 }
 
-/** The notes say how a bench has measured, and what makes a figure doubtful. Those on the last release are left out. */
+/** Notes on the last release, on columns that the page lacks, and on what its tables or benchmarks.md say already. */
+const LEFT_OUT =
+  /\b0\.\d+\.\d+: |^(disk read|written|calls\/s and ms)\b|^3 alternating rounds of 5000|^[^:]*, (one run|the middle one of \d+ runs): /;
+
+/** Joins the notes that say the same of one store in several rows. */
+function joined(notes: readonly string[]): string[] {
+  const rows = new Map<string, string[]>();
+  for (const note of notes) {
+    const [, row, store, doubt] =
+      /^(.*), (\w+): it (needed over twice its usual CPU time|was not warm)/.exec(note) ?? [];
+    const said = row === undefined ? note : `${store} ${doubt} in some rounds of`;
+    rows.set(said, row === undefined ? [] : [...(rows.get(said) ?? []), row.replace(/,.*/, "")]);
+  }
+  return [...rows].map(([said, names]) => (names.length === 0 ? said : `${said} ${names.join(", ")}.`));
+}
+
+/** The notes say how a bench has measured, and what makes a figure doubtful. */
 function methodOf(...results: Saved[]): string {
   const commands = results.map(({ command }) => command).join("\n");
-  const all = results.flatMap(({ notes }) => notes).filter((note) => !/\b0\.\d+\.\d+: /.test(note));
-  const notes = all.map((note) => `- ${note.replace(/\b0\.\d+\.\d+ [^;]*; /, "").replaceAll(THIS_BUILD.name, OURS)}\n`);
-  return `\n<details><summary>Command and method</summary>\n\n\`\`\`sh\n${commands}\n\`\`\`\n\n${[...new Set(notes)].join("")}\n</details>\n\n`;
+  const all = results.flatMap(({ notes }) => notes).filter((note) => !LEFT_OUT.test(note));
+  const ours = all.map((note) => note.replace(/\b0\.\d+\.\d+ [^;]*; /, "").replaceAll(THIS_BUILD.name, OURS));
+  const notes = joined(ours).map((note) => `- ${note}\n`);
+  return `\n<details><summary>Command and method</summary>\n\n\`\`\`sh\n${commands}\n\`\`\`\n\n${notes.join("")}\n</details>\n\n`;
 }
 
 /** The first row, in any table of the result, that has these cells. */

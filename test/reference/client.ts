@@ -149,7 +149,12 @@ class ClientPage {
     const fields = alternatives.map((each) => membersOf(this.all, each));
     const hasInnerUnion = splitAt("&", aliased).some((part) => /^\([^()]*\|[^()]*\)$/.test(part));
     if (!hasInnerUnion && fields.every((each) => each.length > 0) && (fields.length === 1 || aliased.includes("{"))) {
-      return [fields.map((each) => this.table("field", each, heading)).join("\nOr else:\n\n")];
+      return [
+        fields
+          .map((each) => this.table("field", each, heading))
+          .map((each) => each.trim())
+          .join("\n\nOr else:\n\n"),
+      ];
     }
     const code = plain(aliased);
     if (/\b(extends|keyof|infer)\b/.test(code))
@@ -162,23 +167,37 @@ class ClientPage {
     const rows: string[][] = [];
     const known = new Map<string, string[]>();
     for (const { name, code, comment } of members) {
-      const row = [`\`${plain(code)}\``, `${brief(comment)} ${this.links(plain(code), heading)}`];
-      const home = this.homes.get(kind + row.join()) ?? heading;
-      this.homes.set(kind + row.join(), home);
+      const row = this.rowOf(plain(code), brief(comment), heading);
+      const home = this.homes.get(row.join()) ?? heading;
+      this.homes.set(row.join(), home);
       if (home === heading || comment === "") rows.push(row);
       else known.set(home, [...(known.get(home) ?? []), name]);
     }
     const others = [...known].map(
       ([home, names]) => `${codeList(names)} (${linkTo(home, home === COMMON ? "common" : home)})`,
     );
+    // A field that only tells alternatives apart has no meaning to explain.
+    if (rows.every(([, meaning]) => meaning === "")) others.unshift(...rows.splice(0).map(([code]) => code as string));
     if (rows.length === 0)
       return others.length === 0 ? "" : `${kind === "option" ? "Options" : "Fields"}: ${others.join("; ")}.`;
     return tableOf([kind, "meaning"], rows) + (others.length === 0 ? "" : `\nAlso ${others.join("; ")}.\n`);
   }
 
-  private links(code: string, heading: string): string {
+  /** A member with one type of this page links to that type itself. */
+  private rowOf(code: string, meaning: string, heading: string): string[] {
+    const [type, ...more] = this.typesIn(code, heading);
+    if (type !== undefined && more.length === 0) return [linkTo(type, `\`${code}\``), meaning];
+    return [`\`${code}\``, `${meaning} ${this.links(code, heading)}`.trim()];
+  }
+
+  private typesIn(code: string, heading: string): string[] {
     const names = namesIn(code).filter((name) => name !== heading && this.all.has(name));
     for (const name of names) this.linked.add(name);
+    return names;
+  }
+
+  private links(code: string, heading: string): string {
+    const names = this.typesIn(code, heading);
     return names.length === 0 ? "" : `See ${names.map((name) => linkTo(name)).join(", ")}.`;
   }
 }
