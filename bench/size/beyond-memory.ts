@@ -3,7 +3,8 @@
  * files are dropped from the page cache every second.
  *
  * Two nodes hold every key. The rows of the first are written into its file in the order in which clients would write
- * them (growing-store.ts), and the second gets its own by the measured refill.
+ * them (growing-store.ts), and the second gets its own by the measured refill. The first counts as a restored one, so it
+ * pushes its rows one by one. From a ready peer they would be fetched in pages: bulk/refill.ts compares the two ways.
  */
 import { execFile } from "node:child_process";
 import { mkdirSync, rmSync, statfsSync } from "node:fs";
@@ -187,6 +188,7 @@ function resultOf(steps: readonly Step[], { rounds }: Plan): Result {
     notes: [
       `Two nodes hold all ${steps.map(({ keys }) => keys).join(" or ")} keys, with values of ${VALUE_BYTES} bytes, and wait for fsync. Their files are dropped from the page cache every second.`,
       `Requests go to random keys at QUORUM, ${IN_FLIGHT} in flight. A listing asks for one page at a time.`,
+      "The empty disk is filled by one restored peer, row by row, which is the slowest way.",
       `The refill and the backup run once, and the other tasks ${rounds} times; median (least - most).`,
     ],
   };

@@ -28,11 +28,10 @@ export async function getMany<Value>(
   checkOptions("getMany", options);
   if (!Array.isArray(keys)) throw badRequest("getMany takes a list of keys, such as ['ada', 'eve']");
   const addresses = checkedKeys(bucket, keys, "getMany");
-  const hasRoom = shared.underWay.size + keys.length <= PLAIN_SHARE_OF_LIMIT * shared.limits.requestsPendingMax;
-  const mayBePlain = plain !== undefined && hasRoom && keys.length <= SMALL_BATCH_ITEMS_MAX;
-  const gets = addresses.map(({ key, sort }) =>
-    mayBePlain && sort === undefined ? shared.plainGets.begin(plain, key, options) : undefined,
-  );
+  const room = PLAIN_SHARE_OF_LIMIT * shared.limits.requestsPendingMax - shared.underWay.size;
+  const areFew = keys.length <= Math.min(room, SMALL_BATCH_ITEMS_MAX);
+  const getPlainly = (key: string) => plain && shared.plainGets.begin(plain, key, options);
+  const gets = addresses.map(({ key, sort }) => (areFew && sort === undefined ? getPlainly(key) : undefined));
   const others = addresses.filter((_, index) => gets[index] === undefined);
   const [batched, found] = await Promise.all([readInBatches<Value>(shared, others, options), Promise.all(gets)]);
   const ofOthers = batched.values();
