@@ -1,11 +1,10 @@
 /** The warning of `murmur status` for a cluster that is larger than any that has been measured. */
 import assert from "node:assert/strict";
-import { readFileSync, truncateSync } from "node:fs";
-import { join } from "node:path";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { ClusterStatus } from "../../src/api/reports/reports.js";
 import { MEASURED_SIZES, sizeFindings } from "../../src/cli/monitoring/measured-sizes.js";
-import { startCluster } from "../../src/testing/start-cluster.js";
+import { startOneNode } from "../one-node.js";
 import { murmur } from "./harness.js";
 
 function reportOf(self: string, { nodes = 3, buckets = 1, connections = 1, storeBytes = 1 }): ClusterStatus {
@@ -42,13 +41,14 @@ test("the manual states the sizes past which the command warns", () => {
   );
 });
 
-test("murmur status warns of a large store, and still exits with 0", {
-  skip: process.platform === "win32" && "a file would take its whole size on the disk",
-}, async (context) => {
-  const cluster = await startCluster({ nodes: 1 });
-  context.after(() => cluster.stop());
-  truncateSync(join(cluster.node("n1").folder, "store.db"), 12e9);
-  const { code, stdout } = await murmur(["status", "--config", cluster.file]);
-  assert.match(stdout, /^n1 has 12 GB in its store, .* docs\/planning\.md#limits/m);
-  assert.equal(code, 0);
+test("murmur status warns of too many buckets, still exits with 0, and knows the size of the store", async (context) => {
+  const node = await startOneNode(
+    `buckets: { ${Array.from({ length: 5001 }, (_, index) => `b${index}: {}`).join(", ")} }`,
+  );
+  context.after(() => node.stop());
+  const { code, stdout } = await murmur(["status", "--json", "--node", node.url]);
+  const { verdict, process } = JSON.parse(stdout);
+  assert.match(verdict.sentence, /^n1 has 5,001 buckets, .* docs\/planning\.md#limits/);
+  assert.deepEqual([code, verdict.level], [0, "warning"]);
+  assert.ok(process.storeBytes >= 4096 && process.storeBytes % 4096 === 0);
 });
