@@ -304,6 +304,8 @@ test("getMany asks again for the values that an answer had no room for, unless o
     fake.instead = ({ body }, response) =>
       reply(response, 200, { results: JSON.parse(String(body)).reads.map(resultOf) });
   }
-  assert.equal((await bucket.getMany([..."abcdefgh"])).map(({ value }) => value).join(""), "abcdefgh");
-  await assert.rejects(bucket.getMany(["a", "huge"]), { code: "too-large" });
+  // With an option, even a few registers are read in batches.
+  const getMany = (keys: string[]) => bucket.getMany(keys, { hedge: "never" });
+  assert.equal((await getMany([..."abcdefgh"])).map(({ value }) => value).join(""), "abcdefgh");
+  await assert.rejects(getMany(["a", "huge"]), { code: "too-large" });
 });
