@@ -8,7 +8,7 @@ import { askAny, countdown, type JsonCall, learnBuckets } from "./cluster-call.j
 import { badRequest, MurmurError } from "./errors.js";
 import { allCells, pagesOfKeys, untilAborted } from "./listing.js";
 import { checkOptions } from "./option-checks.js";
-import type { Abort, EntriesOptions, Entry, GetManyOptions, GetManyResult, KeyList } from "./options.js";
+import type { Abort, EntriesOptions, Entry, GetManyOptions, GetManyResult, GetResult, KeyList } from "./options.js";
 import type { PlainBucket } from "./plain-gets.js";
 import { isTransient } from "./retry.js";
 import type { ClientParts } from "./shared.js";
@@ -34,10 +34,12 @@ export async function getMany<Value>(
   const gets = addresses.map(({ key, sort }) => (areFew && sort === undefined ? getPlainly(key) : undefined));
   const others = addresses.filter((_, index) => gets[index] === undefined);
   const [batched, found] = await Promise.all([readInBatches<Value>(shared, others, options), Promise.all(gets)]);
+  // An answer may have shown that buckets have changed. Only a batch tells the present type.
+  const mayBeRetyped = shared.learner.isLearning || shared.knownNodes.typeOf(bucket) !== "register";
+  if (others.length < keys.length && mayBeRetyped) return readInBatches(shared, addresses, options);
   const ofOthers = batched.values();
   return found.map((result) => {
-    if (result === undefined) return ofOthers.next().value as GetManyResult<Value>;
-    const { replicas: _, ...rest } = result;
+    const { replicas: _, ...rest } = result ?? (ofOthers.next().value as GetResult);
     return rest as GetManyResult<Value>;
   });
 }

@@ -111,3 +111,15 @@ test("a small batch goes in a frame, and a large one over HTTP", async (context)
   assert.equal((await node.db.bucket("short").get("w31")).value, 32);
   assert.equal(await httpRequestsFor(33), 1);
 });
+
+test("getMany unwraps a counter although its bucket had registers at the client's last call", async (context) => {
+  const db = new MurmurClient({ nodes: [node.url], timeoutMs: 30_000 });
+  context.after(() => db.close());
+  const getMany = () => db.bucket("retyped").getMany(["k"]);
+  await node.db.createBucket("retyped");
+  await becomeDirect(1, async () => void (await getMany()));
+  await node.db.dropBucket("retyped");
+  await node.db.createBucket("retyped", { type: "counter" });
+  await node.db.bucket("retyped").add("k", 5);
+  assert.equal((await getMany())[0]?.plain, 5);
+});

@@ -297,9 +297,7 @@ const LEVELS = "▁▂▃▄▅▆▇█";
 
 function marksOf(watched: readonly WatchedNode[]): string {
   const loads = watched.map(({ stats }) =>
-    stats === undefined
-      ? 0
-      : sumOf(Object.values(stats.perSecond.reads)) + sumOf(Object.values(stats.perSecond.writes)),
+    stats === undefined ? 0 : sumOf([stats.perSecond.reads, stats.perSecond.writes].flatMap(Object.values)),
   );
   const most = Math.max(1, ...loads);
   return watched.map((each, index) => `${each.node}${markOf(each, (loads[index] as number) / most)}`).join(" ");
