@@ -121,9 +121,11 @@ class Counting {
 
 async function count(order: CounterOrder): Promise<CounterReport> {
   const { urls, datacenter, timeoutMs, lastingMs, callers, arm } = order;
-  client ??= new MurmurClient({ nodes: urls, datacenter, timeoutMs, limits: LIMITS });
-  // Makes sure that the client knows the cluster and has its connections.
-  await client.bucket(arm.bucket).count(counterName(0), { timeoutMs: WARM_UP_MS });
+  if (client === undefined) {
+    client = new MurmurClient({ nodes: urls, datacenter, timeoutMs, limits: LIMITS });
+    // This read teaches the client the cluster. A later order must not repeat it, because a node may be killed by then.
+    await client.bucket(arm.bucket).count(counterName(0), { timeoutMs: WARM_UP_MS });
+  }
   const counting = new Counting(client, order);
   const cpuBefore = process.cpuUsage();
   const bytesBefore = bytesOfSockets();
