@@ -91,11 +91,11 @@ export const COVERAGE = {
     drawn: [
       ...["get", "put", "delete", "create", "compareAndSet", "update", "add", "editSet", "editMap", "batch"],
       ...["transact", "transaction", "eachCell", "clearCells", "deleteAllCells", "eachKey", "index", "changes"],
-      "session",
+      ...["getMany", "session"],
       ...["createBucket", "alterBucket", "dropBucket", "createIndex", "dropIndex"],
     ],
     readOnly: `
-      bucket, describeBucket, listBuckets, listIndexes, stats, close, name, getMany, exists, count, elements, fields, has,
+      bucket, describeBucket, listBuckets, listIndexes, stats, close, name, exists, count, elements, fields, has,
       size, field, keys, entries, range, countCells, watch`,
     excused: {
       "it sends the same request as a method that is drawn": "addMany, addTo, removeFrom, deleteCells",

@@ -1,4 +1,5 @@
 /** The ways in which each door writes and reads data. A workload draws what it wants, and then one of its door's ways. */
+import assert from "node:assert/strict";
 import type { BatchResult, MurmurError, SessionBucket } from "../../../../src/client/client.js";
 import { INDEX } from "./buckets.js";
 import { type Doors, errorOf, type Problem } from "./doors.js";
@@ -51,6 +52,7 @@ export interface Ways {
 
 const KEY = "/v1/buckets/{bucket}/keys/{key}";
 const ROW = "/v1/buckets/{bucket}/partitions/{key}";
+const NEVER_WRITTEN = "never written";
 
 function opOf({ shape, part, value }: Change) {
   if (shape === "counter") return { add: value as number };
@@ -122,6 +124,14 @@ const CLIENT: Ways = {
   read: [
     (doors, { bucket, key, sort }) =>
       doors.client("get", async (db) => itemsOfResult(key, sort, await db.bucket(bucket).get(key, { sort }))),
+    (doors, { bucket, key, sort }) =>
+      doors.client("getMany", async (db) => {
+        const [absent, result] = await db
+          .bucket(bucket)
+          .getMany([NEVER_WRITTEN, sort === undefined ? key : { key, sort }]);
+        assert.ok(absent?.found === false && result !== undefined, "getMany answers each key in its place");
+        return itemsOfResult(key, sort, result);
+      }),
   ],
   clear: [
     (doors, { bucket, key }) => doors.client("clearCells", (db) => db.bucket(bucket).clearCells(key)),
