@@ -1,6 +1,7 @@
 /**
  * Compiles the sources into dist/. npm runs it as `prepare`: after `npm ci`, for `npm pack`, and when a project installs
  * this package from git or from a folder. `npm start` and `npm test` run it too; then only what has changed is compiled.
+ * As the script `dependencies`, which follows each change of node_modules, it only corrects the lock file.
  */
 import { spawnSync } from 'node:child_process'
 import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -11,6 +12,8 @@ import { fileURLToPath } from 'node:url'
 const root = dirname(fileURLToPath(import.meta.url))
 const command = join(root, 'dist/src/cli/main.js')
 const { npm_lifecycle_event: event, npm_execpath: npm, MURMUR_INSTALLS: isWithinInstall } = process.env
+
+const SQLITE_PACKAGES = ['better-sqlite3', 'better-sqlite3-13']
 
 const ONE_SQLITE = 'server/earlier-releases/one-sqlite.js'
 const CHECKPOINTS = [ONE_SQLITE, 'server/earlier-releases/checkpoint-worker.js']
@@ -49,6 +52,8 @@ process.exitCode = build()
 function build() {
   // A packed package has its compiled files, and no sources.
   if (!existsSync(join(root, 'tsconfig.json'))) return 0
+  if (event === 'prepare' || event === 'dependencies') omitSqliteBuildsFromLock()
+  if (event === 'dependencies') return 0
   // Any dependency that is not optional tells whether they are installed.
   if (event === 'prepare' && folderOf('uplot') === undefined && !isWithinInstall) return install()
   if (event === 'prepare') provideSqlite()
@@ -91,14 +96,26 @@ function install() {
 }
 
 /**
- * Runs the install script of better-sqlite3 12 if neither version loads. `allowScripts` in package.json keeps npm from
- * running it, because npm would compile for minutes also where version 13 has brought its binary.
+ * npm would compile better-sqlite3 12 for minutes also where version 13 has brought its binary, and would run node-gyp
+ * for version 13, which needs Python and make. `allowScripts` in package.json forbids both. An npm that does not know
+ * that field asks the lock file whether a package has something to build, and forgets our answer when it saves the file.
  */
+function omitSqliteBuildsFromLock() {
+  const file = join(root, 'package-lock.json')
+  if (!existsSync(file)) return
+  const lock = JSON.parse(readFileSync(file, 'utf8'))
+  const entries = SQLITE_PACKAGES.flatMap((name) => lock.packages?.[`node_modules/${name}`] ?? [])
+  const built = entries.filter(({ hasInstallScript, gypfile }) => hasInstallScript || gypfile !== false)
+  for (const entry of built) Object.assign(entry, { hasInstallScript: undefined, gypfile: false })
+  if (built.length > 0) writeFileSync(file, `${JSON.stringify(lock, null, 2)}\n`)
+}
+
+/** Runs the install script of better-sqlite3 12, which npm has left out, if neither version loads. */
 function provideSqlite() {
   // Each is tried in a process of its own, because a binary that does not fit may crash it.
   const loads = (name) => spawnSync(process.execPath, ['-e', `require('${name}')(':memory:')`], { cwd: root }).status === 0
   const folder = folderOf('better-sqlite3')
-  if (folder === undefined || loads('better-sqlite3') || loads('better-sqlite3-13')) return
+  if (folder === undefined || SQLITE_PACKAGES.some(loads)) return
   console.error('murmurdb: no binary of SQLite loads here; downloading one, or compiling one, which takes some minutes')
   const argv = [npm, 'run', 'install', '--global=false', '--prefix', folder]
   const { status, stderr } = spawnSync(process.execPath, argv, { encoding: 'utf8', maxBuffer: Number.POSITIVE_INFINITY })
