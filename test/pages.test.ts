@@ -38,8 +38,10 @@ test("docs/reference/client.md has each method of a bucket, and each class that 
 test("docs/reference/client.md shows a method with the options that it inherits, and without helper types", () => {
   const page = pageText("docs/reference/client.md");
   const optionsOf = (method: string): string[] => {
-    const section = page.split("\n### ").find((each) => each.startsWith(`${method}\n`)) ?? "";
-    return (section.match(/(?<=^\| `|^(Also|Options:).* `|^(Also|Options:) `)\w+/gm) ?? []).sort();
+    const section = page.split(/\n###? /).find((each) => each.startsWith(`${method}\n`)) ?? "";
+    const named = section.match(/(?<=^\| \[?`|^(Also|Options:).* `|^(Also|Options:) `)\w+/gm) ?? [];
+    const base = section.includes("all [common options]") ? "Common options" : /those of \[(.*?)\]/.exec(section)?.[1];
+    return [...named, ...(base === undefined ? [] : optionsOf(base))].sort();
   };
   const missing = ["ttl", "fence", "sort", "timeoutMs", "consistency"].filter(
     (name) => !optionsOf("bucket.put").includes(name),
@@ -49,6 +51,7 @@ test("docs/reference/client.md shows a method with the options that it inherits,
     optionsOf("bucket.getMany"),
     optionsOf("bucket.get").filter((name) => name !== "sort"),
   );
+  assert.deepEqual(optionsOf("bucket.exists"), optionsOf("bucket.get"));
   assert.deepEqual(optionsOf("db.publish"), ["signal", "timeoutMs"]);
   assert.ok(optionsOf("new MurmurClient").includes("onlyGivenNodes"));
   assert.match(page, /### SessionBucket\n[^#]*\[get\]\(#bucketget\)/);

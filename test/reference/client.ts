@@ -46,6 +46,8 @@ const PLAIN_FORMS: readonly (readonly [RegExp, string])[] = [
 const OPTIONS = /(?<=\boptions\??): (\w+(?:<[^()]*>)?)/;
 
 const COMMON = "Common options";
+/** Fewer names are quicker to read than a link is to follow. */
+const INHERITED_MIN = 5;
 
 function plain(code: string): string {
   return PLAIN_FORMS.reduce((text, [helper, meaning]) => text.replace(helper, meaning), code);
@@ -72,6 +74,8 @@ class ClientPage {
   private readonly linked = new Set<string>();
   /** The heading under which each option or field is explained. Later tables link there. */
   private readonly homes = new Map<string, string>();
+  /** The rows of all options or fields of each heading so far. A later heading that has them all need not name each. */
+  private readonly rowsByHeading = new Map<string, readonly string[]>();
 
   text(): string {
     const paragraphs = [
@@ -166,8 +170,15 @@ class ClientPage {
   private table(kind: string, members: readonly Member[], heading: string): string {
     const rows: string[][] = [];
     const known = new Map<string, string[]>();
-    for (const { name, code, comment } of members) {
-      const row = this.rowOf(plain(code), brief(comment), heading);
+    const rowOf = ({ code, comment }: Member) => this.rowOf(plain(code), brief(comment), heading);
+    const own = members.map((member) => rowOf(member).join());
+    const [base, inherited] = this.baseOf(own) ?? [];
+    // The alternatives of a union share a heading, so a link could not say which of them it means.
+    this.rowsByHeading.set(heading, this.rowsByHeading.has(heading) ? [] : own);
+    for (const member of members) {
+      const { name, comment } = member;
+      const row = rowOf(member);
+      if (inherited?.includes(row.join())) continue;
       const home = this.homes.get(row.join()) ?? heading;
       this.homes.set(row.join(), home);
       if (home === heading || comment === "") rows.push(row);
@@ -176,11 +187,20 @@ class ClientPage {
     const others = [...known].map(
       ([home, names]) => `${codeList(names)} (${linkTo(home, home === COMMON ? "common" : home)})`,
     );
+    if (base !== undefined)
+      others.push(base === COMMON ? `all ${linkTo(base, "common options")}` : `those of ${linkTo(base)}`);
     // A field that only tells alternatives apart has no meaning to explain.
     if (rows.every(([, meaning]) => meaning === "")) others.unshift(...rows.splice(0).map(([code]) => code as string));
     if (rows.length === 0)
       return others.length === 0 ? "" : `${kind === "option" ? "Options" : "Fields"}: ${others.join("; ")}.`;
     return tableOf([kind, "meaning"], rows) + (others.length === 0 ? "" : `\nAlso ${others.join("; ")}.\n`);
+  }
+
+  /** The earlier heading with the most members, if these rows include them all. */
+  private baseOf(rows: readonly string[]): readonly [heading: string, rows: readonly string[]] | undefined {
+    return [...this.rowsByHeading]
+      .filter(([, theirs]) => theirs.length >= INHERITED_MIN && theirs.every((row) => rows.includes(row)))
+      .sort(([, a], [, b]) => b.length - a.length)[0];
   }
 
   /** A member with one type of this page links to that type itself. */
