@@ -7,14 +7,15 @@ import { type Circumstances, type Result, UNKNOWN_BUILD } from "../shared/report
 export const PUBLISHED = {
   tail: "",
   peers:
-    "--stores release,cassandra --rows read-one/16,read-one/64,read-quorum/16,write-one/1,write-one/16,write-quorum/1,write-quorum/16,ycsb-a/16,ycsb-b/16,stall",
+    "--stores cassandra --rows read-one/16,read-one/64,read-quorum/16,write-one/1,write-one/16,write-quorum/1,write-quorum/16,ycsb-a/16,ycsb-b/16,stall",
+  release: "--rows os,tokens,synced",
   size: "--stores release,cassandra --from 1000000",
   agreed: "--rows cas-new,put-sustained",
   transactions: "--rows create-10,shared-2/16,shared-10/16",
   sessions: "",
   redis: "",
   dynamodb: "",
-  soak: "--minutes 9 --rate 450",
+  soak: "--minutes 9 --rate 200",
 } as const;
 
 export type Name = keyof typeof PUBLISHED;

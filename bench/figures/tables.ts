@@ -1,4 +1,4 @@
-/** The tables of docs/speed.md and of the README, made from the results. A cell has one figure. */
+/** The tables of docs/speed.md and of the README, made from the results. */
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { THIS_BUILD } from "../release/builds.js";
 import { type Cell, numberText, type Row } from "../shared/report.js";
@@ -13,6 +13,9 @@ const LOADS: Readonly<Record<string, string>> = {
   "read-quorum": "reads at QUORUM",
   "write-one": "writes at ONE",
   "write-quorum": "writes at QUORUM",
+  "ten-read-one": "`getMany` of ten keys at ONE",
+  "ten-read-quorum": "`getMany` of ten keys at QUORUM",
+  "ten-write-quorum": "batches of ten writes at QUORUM",
   "ycsb-a": "YCSB A",
   "ycsb-b": "YCSB B",
   "warm-read": "reads",
@@ -25,6 +28,8 @@ const LOADS: Readonly<Record<string, string>> = {
   "shared-2": "transfers among 2 of 20 keys",
   "shared-10": "transfers among 10 of 20 keys",
 };
+/** The words for the setups of the bench `release`, with which the names of its rows begin. */
+const SETUPS = { os: "`durability: os`", tokens: "the same, with tokens", synced: "default durability" };
 const PERCENTILES = ["p50 ms", "p99 ms", "p99.9 ms"];
 const TAIL_HEADS = [...PERCENTILES, "p99.9, least", "p99.9, most", "additional reads, %"];
 /** The bench `tail` has these rows for each fault, in this order. */
@@ -47,6 +52,7 @@ export const BLOCKS: Readonly<Record<string, Readonly<Record<string, Block>>>> =
     sessions: ({ sessions }) => sessionsTable(sessions) + methodOf(sessions),
     peers: ({ peers }) => comparison(CASSANDRA, ratesOf(peers, CASSANDRA)) + methodOf(peers),
     stall: ({ peers }) => stallTable(peers),
+    release: ({ release, size }) => releaseTable(release, size),
     size: ({ size }) =>
       `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${sideBySide(footprintOf(size))}${methodOf(size)}`,
     agreed: ({ agreed, transactions }) =>
@@ -69,10 +75,34 @@ interface Rates {
 export function ratesOf(result: Saved, peer: string): Rates[] {
   return result.rows.map(({ row, "calls/s": ours, [`of ${peer}`]: ratio }) => {
     if (typeof ratio !== "object") throw new Unfit(`${result.name}: ${row} has no ratio to ${peer}`);
-    const [, kind = "", inFlight] = /^([\w-]+)(?:\/(\d+))?/.exec(String(row)) ?? [];
-    const load = `${LOADS[kind] ?? kind}${inFlight === undefined ? "" : `, ${inFlight} in flight`}`;
-    return { load, ours, theirs: rowOf(result, { row, store: peer })["calls/s"], ratio };
+    return { load: loadText(String(row)), ours, theirs: rowOf(result, { row, store: peer })["calls/s"], ratio };
   });
+}
+
+function loadText(row: string): string {
+  const [, kind = "", inFlight] = /^([\w-]+)(?:\/(\d+))?/.exec(row) ?? [];
+  return `${LOADS[kind] ?? kind}${inFlight === undefined ? "" : `, ${inFlight} in flight`}`;
+}
+
+/** The ratios to the last release: a row for each load, and a column for each setup. */
+export function releaseTable(release: Saved, size: Saved): string {
+  const ratios = new Map(release.rows.map((each) => [String(each.row), ratioToRelease(each)]));
+  const loads = new Set([...ratios.keys()].map((row) => row.slice(row.indexOf("/") + 1)));
+  const setups = Object.keys(SETUPS);
+  const small = [...loads].map((load) => [loadText(load), ...setups.map((setup) => ratios.get(`${setup}/${load}`))]);
+  const large = size.rows.map((each) => [
+    `a million keys: ${loadText(String(each.row))}`,
+    ratioToRelease(each),
+    "",
+    "",
+  ]);
+  return tableOf(["", ...Object.values(SETUPS)], [...small, ...large]);
+}
+
+function ratioToRelease(row: Row): string {
+  const ratio = Object.entries(row).find(([column]) => /^of \d+\.\d+\.\d+$/.test(column))?.[1];
+  if (typeof ratio !== "object") throw new Unfit(`${row.row} has no ratio to the last release`);
+  return `${numberText(ratio.median)} (${numberText(ratio.least)} to ${numberText(ratio.most)})`;
 }
 
 function redisRates(result: Saved): Rates[] {
@@ -164,7 +194,7 @@ function machineText({ measured: { build, date, node, cores, machine } }: Saved)
 
 /** Notes on the last release, on columns that the page lacks, and on what its tables or benchmarks.md say already. */
 const LEFT_OUT =
-  /\b0\.\d+\.\d+: |^(disk read|written|calls\/s and ms)\b|^3 alternating rounds of 5000|^[^:]*, (one run|the middle one of \d+ runs): /;
+  /\b0\.\d+\.\d+: |^(disk read|written|calls\/s and ms)\b|^(cas-new|put-sustained|shared-\d+|create-\d+): |^3 alternating rounds of 5000|^[^:]*, (one run|the middle one of \d+ runs): (?!Nothing)/;
 
 /** Joins the notes that say the same of one store in several rows. */
 function joined(notes: readonly string[]): string[] {

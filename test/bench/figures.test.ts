@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { NAMES, resultsIn } from "../../bench/figures/results.js";
-import { comparison, ratesOf } from "../../bench/figures/tables.js";
+import { comparison, ratesOf, releaseTable } from "../../bench/figures/tables.js";
 import { UNKNOWN_BUILD } from "../../bench/shared/report.js";
 import { spreadOf } from "../../bench/shared/spread.js";
 
@@ -41,4 +41,22 @@ test("a comparison names the store that is ahead in every round, and needs its p
     "| YCSB A, 16 in flight | 1,200 | 1,000 | 1.20 | 1.10 | 1.30 | MurmurDB |",
   ]);
   assert.throws(() => ratesOf(peers, "Cassandra"), /peers: read-one\/16 has no ratio to Cassandra/);
+});
+
+test("the table beside the last release has a column for each setup, and needs that release", () => {
+  const rowOf = (row: string, median: number) => ({ row, "of 0.4.0": spreadOf([0.9, median, 1.9]) });
+  const rows = [rowOf("os/write-one/16", 1.5), rowOf("os/read-one/64", 1.7), rowOf("synced/write-one/16", 1.1)];
+  const besidePeer = { row: "warm-write", "of Cassandra": spreadOf([3, 3, 3]) };
+  const size = { ...result, rows: [{ ...besidePeer, ...rowOf("warm-write", 1.4) }] };
+  assert.deepEqual(
+    releaseTable({ ...result, rows }, size)
+      .split("\n")
+      .slice(2, -1),
+    [
+      "| writes at ONE, 16 in flight | 1.50 (0.90 to 1.90) |  | 1.10 (0.90 to 1.90) |",
+      "| reads at ONE, 64 in flight | 1.70 (0.90 to 1.90) |  |  |",
+      "| a million keys: writes | 1.40 (0.90 to 1.90) |  |  |",
+    ],
+  );
+  assert.throws(() => releaseTable(result, { ...result, rows: [besidePeer] }), /warm-write has no ratio to the last/);
 });
