@@ -81,7 +81,7 @@ import { RingLearner } from "./ring-learner.js";
 import type { BucketDescription } from "./ring-view.js";
 import { SchemaBucket } from "./schema.js";
 import { ClientSession } from "./sessions/session.js";
-import type { Session, SessionOptions } from "./sessions/types.js";
+import type { Session, SessionOptions, SessionTokens, WritesSession } from "./sessions/types.js";
 import type { Admission, ClientParts, Closable } from "./shared.js";
 import { transact } from "./transactions/requests.js";
 import { runTransaction } from "./transactions/transaction.js";
@@ -217,7 +217,15 @@ export type {
   WriteResult,
 } from "./options.js";
 export type { BucketDescription } from "./ring-view.js";
-export type { Session, SessionBucket, SessionOptions } from "./sessions/types.js";
+export type {
+  Session,
+  SessionBucket,
+  SessionCookie,
+  SessionOptions,
+  SessionTokens,
+  WritesSession,
+  WritesSessionBucket,
+} from "./sessions/types.js";
 export type {
   NarrowedRead,
   TransactItems,
@@ -323,14 +331,16 @@ export class MurmurClient {
   }
 
   /**
-   * Begins a session, or goes on with the one whose `token()` this is. Its calls read their own writes, and never see a key
-   * go back in time, mostly at the price of `ONE`. Throws a BadRequestError for a damaged token.
+   * Begins a session, or goes on with those whose tokens these are. Its calls read their own writes, mostly at the price
+   * of `ONE`. With `remember: 'writes'` it is a `WritesSession`. Throws a BadRequestError for a damaged token.
    *
-   *     const session = db.session(cookie)
+   *     const session = db.session(tokens, { remember: 'writes' })
    *     await session.bucket('users').put('ada', { name: 'Ada' })
-   *     cookie = session.token()
+   *     const cookie = session.cookie()
    */
-  session(token?: string | null, options: SessionOptions = {}): Session {
+  session(token: SessionTokens, options: SessionOptions & { readonly remember: "writes" }): WritesSession;
+  session(token?: SessionTokens, options?: SessionOptions): Session;
+  session(token?: SessionTokens, options: SessionOptions = {}): Session {
     return new ClientSession(this.shared, token, options);
   }
 

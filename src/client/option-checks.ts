@@ -77,7 +77,7 @@ const PUBLISH: Names<PublishOptions> = { timeoutMs: true, signal: true };
 const SUBSCRIBE: Names<SubscribeOptions> = { pattern: true, onGap: true, onError: true, timeoutMs: true };
 const BUCKET: Names<BucketOptions> = { ...LEVELS, coalesceMs: true };
 const BUCKET_WITH_SCHEMA: Names<SchemaOptions> = { ...BUCKET, schema: true };
-const SESSION: Names<SessionOptions> = { ...LEVELS, ttl: true, onReset: true };
+const SESSION: Names<SessionOptions> = { ...LEVELS, remember: true, ttl: true, onReset: true };
 const CLIENT: Names<MurmurClientOptions> = {
   ...BUCKET,
   nodes: true,

@@ -68,8 +68,9 @@ export class PlainGets {
     const waitMs = Math.max(1, Math.min(knownNodes.hedgeDelayMs(endpoint, nowMs), knownNodes.stallDelayMs(nowMs)));
     if (waitMs >= timeoutMs) return undefined;
     const sentTimeoutMs = shared.nodeLimits.timeoutMs(timeoutMs);
-    const inSession = shared.session?.({ bucket: name, key });
-    const queryText = (inSession?.parameter ?? "") + this.queryOf(level, sentTimeoutMs);
+    const inSession = shared.session?.({ bucket: name, key }, false, level);
+    if (inSession !== undefined && inSession.seen === undefined) return undefined;
+    const queryText = (inSession === undefined ? "" : `seen=${inSession.seen}&`) + this.queryOf(level, sentTimeoutMs);
     const plan = { level, timeoutMs, sentTimeoutMs, endpoint, startedMs: nowMs, inSession };
     const get = new PlainGet(this, bucket, key, { bucket: name, key: keyBytes, queryText }, plan);
     const result = get.send();

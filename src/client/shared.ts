@@ -10,11 +10,13 @@ import type { ClusterClock } from "./cluster-clock.js";
 import type { HttpAnswer } from "./connection/messages.js";
 import type { Address, Contexts } from "./contexts.js";
 import type { Watches } from "./feed/shared-reader.js";
+import type { KeyRequest } from "./key-request.js";
 import type { ClientLimits } from "./limits.js";
 import type { Locks } from "./locks.js";
 import type { NodeLimits } from "./node-limits.js";
 import type { KnownNodes } from "./nodes.js";
-import type { ClientStats } from "./options.js";
+import type { CallBounds } from "./operation.js";
+import type { ClientStats, Consistency } from "./options.js";
 import type { PlainGets } from "./plain-gets.js";
 import type { RingLearner } from "./ring-learner.js";
 import type { ClientWorld } from "./world.js";
@@ -33,9 +35,11 @@ export interface Admission {
 
 /** The part that a session has in one call. */
 export interface InSession {
-  /** The parameter that says what the session has seen, ready for more parameters. */
-  readonly parameter: string;
+  /** What the session has seen, for a plain get. Undefined if only `send` can make the call. */
+  readonly seen: string | undefined;
+  /** Takes the answer to a plain get. */
   onAnswer(answer: HttpAnswer): void;
+  send(request: KeyRequest, bounds: CallBounds): void;
 }
 
 export interface ClientParts extends Admission {
@@ -58,7 +62,7 @@ export interface ClientParts extends Admission {
   readonly levels: Levels;
   readonly mayHedge: boolean;
   /** For the buckets of a session: begins a call on a key. */
-  readonly session?: (address: Address) => InSession;
+  readonly session?: (address: Address, isWrite: boolean, level: Consistency | undefined) => InSession;
   /** The calls are made for many callers at once, so a trace counts them to none. */
   readonly isBackground?: boolean;
   readonly locks: Locks;

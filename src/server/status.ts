@@ -240,7 +240,20 @@ function bucketsStatus(localNode: Node, config: ClusterConfig): ClusterStatus["b
   return [...new Set([...config.buckets.keys(), ...localNode.features().keys()])].map((bucket) => ({
     bucket,
     ...bucketStatus(localNode, bucket, config.buckets.get(bucket) ?? config.defaults),
+    ownLevels: ownLevelsOf(localNode, config, bucket),
   }));
+}
+
+/** The levels that the cluster file, the bucket's creation or a later change has named. */
+function ownLevelsOf({ clusterLog }: Node, config: ClusterConfig, bucket: string): string[] | undefined {
+  const logged = clusterLog?.state?.buckets.get(bucket);
+  const own = (["read", "write"] as const).filter(
+    (use) =>
+      logged?.overrides?.[use] !== undefined ||
+      (config.writtenKeys?.get(bucket)?.includes(`consistency.${use}`) ??
+        logged?.settings?.inherits?.includes(use) === false),
+  );
+  return own.length === 0 ? undefined : own;
 }
 
 function bucketStatus({ ring, clusterLog }: Node, bucket: string, settings: BucketConfig): ClusterStatus["defaults"] {

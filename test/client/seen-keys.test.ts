@@ -35,7 +35,7 @@ test("a token carries the newest keys, and stands for all owners of the others",
   keys.begin(at(-1)).onAnswered("");
   assert.equal(keys.token(), "", "a key without a value takes no room");
   use(keys, 0, 1);
-  assert.ok(keys.token().length <= 54);
+  assert.ok(keys.token().length <= 67);
   use(keys, 1, 100);
   const next = open(keys.token());
   const seen = Array.from({ length: 100 }, (_, key) => next.begin(at(key)).seen);

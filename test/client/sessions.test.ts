@@ -113,7 +113,10 @@ test("what a session cannot promise is refused by name", async () => {
   await assert.rejects(session.bucket("b").put("k", 1, { consistency: "ANY" }), /a session cannot write at ANY/);
   await assert.rejects(session.bucket("b").get("k", { readRepair: "never" }), /a session needs read repair/);
   assert.throws(() => db.session("not a token"), /the token is not valid/);
-  assert.throws(() => db.session({ ttl: "1h" } as never), /takes a token or undefined, and then its options/);
+  assert.throws(
+    () => db.session({ ttl: "1h" } as never),
+    /takes a token, a list of tokens or undefined, and then its options/,
+  );
   assert.throws(() => db.session(null, { ttl: "soon" }), /ttl takes a duration/);
   const listing = await fetch(`${node.url}/v1/buckets/b/keys?seen=`);
   assert.match(await listing.text(), /unknown parameter \\"seen\\"/);

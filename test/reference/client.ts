@@ -1,6 +1,6 @@
 /** Makes docs/reference/client.md: each method with its options, and the types that a caller gives or gets. */
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
-import { SESSION_CALLS } from "../../src/client/sessions/types.js";
+import { LIST_CALLS, SESSION_CALLS } from "../../src/client/sessions/types.js";
 import {
   aliasedBy,
   clientDeclarations,
@@ -18,6 +18,7 @@ const RECEIVERS: Readonly<Record<string, string>> = {
   Bucket: "bucket",
   Index: "index",
   Session: "session",
+  WritesSession: "writesSession",
   Transaction: "tx",
 };
 
@@ -146,8 +147,9 @@ class ClientPage {
 
   /** Describes a type by its fields, or by those of each of its alternatives, or else as code. */
   private shape(type: string, heading: string): string[] {
-    if (type === "SessionBucket")
-      return [`Its methods are ${SESSION_CALLS.map((call) => linkTo(`bucket.${call}`, call)).join(", ")}.`];
+    const linksTo = (calls: readonly string[]) => calls.map((call) => linkTo(`bucket.${call}`, call)).join(", ");
+    if (type === "SessionBucket") return [`Its methods are ${linksTo(SESSION_CALLS)}.`];
+    if (type === "WritesSessionBucket") return [`It adds ${linksTo(LIST_CALLS)} to a ${linkTo("SessionBucket")}.`];
     const aliased = aliasedBy(this.declared(type)) ?? type;
     const alternatives = splitAt("|", aliased);
     const fields = alternatives.map((each) => membersOf(this.all, each));

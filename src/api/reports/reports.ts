@@ -39,6 +39,7 @@ export const BUCKET_FIELDS = {
   replication: REPLICATION,
   placement: count("Its index among the placements of /v1/ring.").optional(),
   consistency: report("Levels", { read: LEVEL, write: LEVEL }).optional(),
+  ownLevels: texts("Which of read and write it names itself. Left out if it inherits both.").optional(),
   hedge: text("The policy of its hedged reads, such as p95.").optional(),
   overrides: z
     .array(

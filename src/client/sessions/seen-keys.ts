@@ -1,53 +1,53 @@
 /**
- * What a session has seen of each key (core/crdt/seen.ts), and the token that carries it to another process.
+ * What a session has seen of each key (core/crdt/seen.ts). A token carries that to another process (token.ts).
  *
  * Keys are known by a hash of their address. One that has no room sets a bit in an overflow filter, which is a Bloom
- * filter with one hash. An unknown key whose bit is set may have been seen, and is read from all its owners. Keys and
- * filters are forgotten when their time is over, so an old token is as good as none.
- *
- *     token   format u8 | filters: count u8, then for each: until varint | bits | keys | checksum u32
- *     keys    for each, the newest first: hash u53 | until varint | length varint | what was seen
+ * filter with one hash. An unknown key whose bit is set may have been seen. It is read at QUORUM if the filter has only
+ * keys that were on a quorum, and otherwise from all its owners. Keys and filters are forgotten when their time is
+ * over, so an old token is as good as none.
  */
 
 import { ALL_OWNERS, ALL_OWNERS_TEXT, joinSeen, parseSeen, seenText } from "../../core/crdt/seen.js";
-import { hasBit, MalformedBytes, Reader, setBit, utf8, Writer, wordAt } from "../../util/bytes.js";
+import { hasBit, MalformedBytes, setBit, utf8, wordAt } from "../../util/bytes.js";
 import { hash128 } from "../../util/hash.js";
 import type { Address } from "../contexts.js";
 import { badRequest } from "../errors.js";
+import {
+  countFitting,
+  decodeToken,
+  emptyFilter,
+  encodeToken,
+  FILTERS_MAX,
+  fullFilter,
+  HASH_SEED,
+  type KeyEntry,
+  type OverflowFilter,
+  type Remembered,
+  TOKEN_CHARACTERS_MAX,
+  type TokenContent,
+} from "./token.js";
 
-interface Remembered {
-  /** What was seen, as the text that nodes take. */
-  readonly seen: string;
-  /** When the key is forgotten, in milliseconds since 1970. */
-  untilMs: number;
+/** One call of a session, with what the session had seen of the key when the call began. */
+export interface SessionCall extends Pick<Remembered, "seen" | "isOnQuorum"> {
+  /** Notes what the node has answered in its place, and whether a quorum is known to have that. */
+  onAnswered(seen: string, isOnQuorum?: boolean): void;
 }
 
-interface OverflowFilter {
-  readonly bits: Uint8Array;
-  /** When the last of its keys is forgotten. */
-  untilMs: number;
-}
-
-/** One call of a session. */
-export interface SessionCall {
-  /** What the session had seen of the key when the call began. */
-  readonly seen: string;
-  /** Notes what the node has answered in its place. */
-  onAnswered(seen: string): void;
-}
+/**
+ * With `quorum`, a session reads and writes at QUORUM, and a token that does not tell its levels is taken to have the
+ * same. With `writes`, the session has `remember: 'writes'`: all is taken to be on a quorum, and its token is smaller.
+ */
+export type SessionKind = "any" | "quorum" | "writes";
 
 /** How long a session remembers a key after its last call on it, unless its caller sets that. */
 export const SESSION_TTL_MS = 3_600_000;
 const KEYS_MAX = 10_000;
 /** The bytes of the keys in a token. That is room for 30 registers. */
-const TOKEN_KEY_BYTES_MAX = 1024;
-const FILTER_BITS = 4096;
-/** A busy session fills one filter while the other one waits for its end. */
-const FILTERS_MAX = 2;
-const TOKEN_CHARACTERS_MAX = 2800;
-const FORMAT = 1;
-const CHECKSUM_BYTES = 4;
-const HASH_SEED = 0x73657373;
+const KEY_BYTES_MAX = 1024;
+const KEY_BYTES_BESIDE_ALL_FILTERS_MAX = 768;
+/** That is room for 14 registers, and keeps the token within 1,024 characters. */
+const WRITTEN_KEY_BYTES_MAX = 480;
+const NOTHING: Readonly<Remembered> = { seen: "", isOnQuorum: true, untilMs: 0 };
 
 export class SeenKeys {
   /** The keys by their hashes, the one that was used last at the end. */
@@ -61,9 +61,85 @@ export class SeenKeys {
     private readonly ttlMs: number,
     private readonly wallMs: () => number,
     private readonly keysMax = KEYS_MAX,
+    private readonly kind: SessionKind = "any",
   ) {
+    this.join(token);
+  }
+
+  /** Adds what a token has seen, before the first call. Throws a BadRequestError if the token is damaged. */
+  join(token: string): void {
+    if (token === "") return;
+    const { keys, filters } = this.contentOf(token);
+    const theirs = new Map([...keys].reverse());
+    // A key that one side has may have overflowed at the other side, after a later write.
+    const hashes = filters.length === 0 ? theirs.keys() : new Set([...this.keys.keys(), ...theirs.keys()]);
+    for (const hash of hashes) {
+      const own = this.stateOf(hash, this.keys.get(hash));
+      const both = joined(own, this.stateOf(hash, theirs.get(hash), filters));
+      if (theirs.has(hash)) this.keys.delete(hash);
+      this.keys.set(hash, both);
+    }
+
+    for (const filter of filters) {
+      const { bits } = this.filterFor(this.filters, filter);
+      // A hash has the same bit in a smaller filter, modulo the size of that filter.
+      for (const [index, byte] of filter.bits.entries()) (bits[index % bits.length] as number) |= byte;
+    }
+  }
+
+  begin(address: Address): SessionCall {
+    const hash = hashOf(address);
+    const { evictions } = this;
+    const before = this.keys.get(hash);
+    const sent = this.stateOf(hash, before);
+    const onAnswered = (seen: string, isOnQuorum = false) => {
+      const wasOnQuorum = seen === "" || (sent.isOnQuorum && isSameState(seen, sent.seen));
+      const answered = { seen, isOnQuorum: isOnQuorum || wasOnQuorum, untilMs: 0 };
+      const present = this.keys.get(hash);
+      // An answer includes what its call has sent, but not what other calls have seen meanwhile.
+      const isUnchanged = present === before && (before !== undefined || evictions === this.evictions);
+      this.remember(hash, isUnchanged ? answered : joined(this.stateOf(hash, present), answered), present);
+    };
+    return { seen: sent.seen, isOnQuorum: sent.isOnQuorum, onAnswered };
+  }
+
+  token(): string {
+    if (this.kind === "writes") return encodeToken(this.contentWithin(WRITTEN_KEY_BYTES_MAX), 2);
+    const token = encodeToken(this.contentWithin(KEY_BYTES_MAX), 1);
+    if (token.length <= TOKEN_CHARACTERS_MAX) return token;
+    return encodeToken(this.contentWithin(KEY_BYTES_BESIDE_ALL_FILTERS_MAX), 1);
+  }
+
+  /** A token with only these few keys. */
+  tokenOf(addresses: readonly Address[]): string {
+    const keys = addresses.map(hashOf).map((hash): KeyEntry => [hash, this.stateOf(hash, this.keys.get(hash))]);
+    return encodeToken({ keys: keys.filter(([, { seen }]) => seen !== ""), filters: [] }, 2);
+  }
+
+  /** A short token that stands for any writes at QUORUM until now: all keys have overflowed in it. */
+  tokenOfAnyWrites(): string {
+    return encodeToken({ keys: [], filters: [fullFilter(Math.ceil(this.wallMs() + this.ttlMs))] }, 2);
+  }
+
+  private contentWithin(keyBytesMax: number): TokenContent {
+    const nowMs = this.wallMs();
+    const filters = this.liveFilters(nowMs).map((filter) => ({ ...filter, bits: filter.bits.slice() }));
+    const keys = [...this.keys].filter(([, { untilMs }]) => untilMs > nowMs).reverse();
+    const overflow = keys.splice(countFitting(keys, keyBytesMax));
+    for (const [hash, remembered] of overflow) this.addToOverflow(filters, hash, remembered);
+    return { keys, filters };
+  }
+
+  /** What a token has that is not forgotten yet. */
+  private contentOf(token: string): TokenContent {
     try {
-      if (token !== "") this.takeIn(token);
+      const { keys, filters, hasLevels } = decodeToken(token);
+      const nowMs = this.wallMs();
+      const assumed = (this.kind === "writes" || (this.kind === "quorum" && !hasLevels)) && { isOnQuorum: true };
+      return {
+        keys: keys.flatMap(([hash, key]): KeyEntry[] => (key.untilMs > nowMs ? [[hash, { ...key, ...assumed }]] : [])),
+        filters: filters.flatMap((filter) => (filter.untilMs > nowMs ? { ...filter, ...assumed } : [])),
+      };
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       throw badRequest(
@@ -72,81 +148,36 @@ export class SeenKeys {
     }
   }
 
-  begin(address: Address): SessionCall {
-    const hash = hashOf(address);
-    const { evictions } = this;
-    const before = this.keys.get(hash);
-    const onAnswered = (answered: string) => {
-      const present = this.keys.get(hash);
-      // An answer includes what its call has sent, but not what other calls have seen meanwhile.
-      const isUnchanged = present === before && (before !== undefined || evictions === this.evictions);
-      this.remember(hash, isUnchanged ? answered : joined(this.seenOf(hash, present), answered), present);
-    };
-    return { seen: this.seenOf(hash, before), onAnswered };
-  }
-
-  token(): string {
+  /** What is known of a key: what is remembered of it, or else what the filters say. */
+  private stateOf(
+    hash: number,
+    remembered: Remembered | undefined,
+    filters: readonly OverflowFilter[] = this.filters,
+  ): Readonly<Remembered> {
+    if (remembered === undefined && filters.length === 0) return NOTHING;
     const nowMs = this.wallMs();
-    const filters = this.liveFilters(nowMs).map(({ bits, untilMs }) => ({ bits: bits.slice(), untilMs }));
-    const keys = new Writer();
-    let keyBytes = 0;
-    for (const [hash, remembered] of [...this.keys].reverse()) {
-      if (remembered.untilMs <= nowMs) continue;
-      const encoded = keyBytes < TOKEN_KEY_BYTES_MAX ? encodeKey(hash, remembered) : undefined;
-      keyBytes += encoded?.length ?? 1;
-      if (encoded !== undefined && keyBytes <= TOKEN_KEY_BYTES_MAX) keys.raw(encoded);
-      else this.addToOverflow(filters, hash, remembered);
-    }
-    if (keyBytes === 0 && filters.length === 0) return "";
-    const writer = new Writer().u8(FORMAT).u8(filters.length);
-    for (const { bits, untilMs } of filters) writer.varint(untilMs).raw(bits);
-    const content = writer.raw(keys.finish()).finish();
-    return Buffer.concat([content, checksumOf(content)]).toString("base64url");
+    if (remembered !== undefined) return remembered.untilMs > nowMs ? remembered : NOTHING;
+    return filters
+      .filter(({ bits, untilMs }) => untilMs > nowMs && hasBit(bits, bitOf(hash, bits)))
+      .map(({ isOnQuorum, untilMs }) => ({ seen: ALL_OWNERS_TEXT, isOnQuorum, untilMs }))
+      .reduce(joined, NOTHING);
   }
 
-  private takeIn(token: string): void {
-    if (token.length > TOKEN_CHARACTERS_MAX) throw new MalformedBytes("it is too long");
-    const bytes = Buffer.from(token, "base64url");
-    const content = bytes.subarray(0, -CHECKSUM_BYTES);
-    if (!bytes.subarray(-CHECKSUM_BYTES).equals(checksumOf(content))) throw new MalformedBytes("it was cut or changed");
-    const reader = new Reader(content);
-    if (reader.u8() !== FORMAT) throw new MalformedBytes("a later release has made it");
-    const count = reader.u8();
-    if (count > FILTERS_MAX) throw new MalformedBytes("it has too many parts");
-    while (this.filters.length < count) {
-      this.filters.push({ untilMs: reader.varint(), bits: new Uint8Array(reader.raw(FILTER_BITS / 8)) });
-    }
-    const keys: [number, Remembered][] = [];
-    while (reader.remaining > 0) {
-      const [hash, untilMs] = [reader.u53(), reader.varint()];
-      const seen = Buffer.from(reader.raw(reader.varint())).toString("base64url");
-      if (parseSeen(seen) === undefined) throw new MalformedBytes("one of its keys cannot be read");
-      keys.push([hash, { seen, untilMs }]);
-    }
-    for (const [hash, remembered] of keys.reverse()) this.keys.set(hash, remembered);
-  }
-
-  private seenOf(hash: number, remembered: Remembered | undefined): string {
-    if (remembered === undefined && this.filters.length === 0) return "";
-    const nowMs = this.wallMs();
-    if (remembered !== undefined) return remembered.untilMs > nowMs ? remembered.seen : "";
-    return this.liveFilters(nowMs).some(({ bits }) => hasBit(bits, hash % FILTER_BITS)) ? ALL_OWNERS_TEXT : "";
-  }
-
-  private remember(hash: number, seen: string, present: Remembered | undefined): void {
+  private remember(hash: number, { seen, isOnQuorum }: Remembered, present: Remembered | undefined): void {
     const { keys } = this;
-    // A key without a value takes no room, unless it would otherwise be read from all its owners again.
-    if (seen === "" && present === undefined && this.seenOf(hash, present) === "") return;
+    // A key without a value takes no room, unless it would otherwise count as overflowed again.
+    if (seen === "" && present === undefined && this.stateOf(hash, present).seen === "") return;
     const nowMs = this.wallMs();
     const untilMs = Math.max(Math.ceil(nowMs + this.ttlMs), present?.untilMs ?? 0);
-    // Calls under way tell a change by a new object. Two answers `ALL_OWNERS` may stand for different states.
-    const isSame = present?.seen === seen && seen !== ALL_OWNERS_TEXT && present.untilMs > nowMs;
+    // Calls under way tell a change by a new object.
+    const isSame = present?.isOnQuorum === isOnQuorum && isSameState(present.seen, seen) && present.untilMs > nowMs;
     // To move a key to the end costs more than all else here, so a busy one is moved once a second.
     const isMoved = !isSame || Math.floor(untilMs / 1000) !== Math.floor(present.untilMs / 1000);
     if (isSame) present.untilMs = untilMs;
     if (!isMoved) return;
+
     keys.delete(hash);
-    keys.set(hash, isSame ? present : { seen, untilMs });
+    keys.set(hash, isSame ? present : { seen, isOnQuorum, untilMs });
     if (present !== undefined) return;
     for (const [oldest, remembered] of keys) {
       if (keys.size <= this.keysMax && remembered.untilMs > nowMs) break;
@@ -161,20 +192,31 @@ export class SeenKeys {
     return this.filters;
   }
 
-  /** Keys that end in the same period share a filter, so each filter ends, however busy the session is. */
-  private addToOverflow(filters: OverflowFilter[], hash: number, { seen, untilMs }: Remembered): void {
-    if (seen === "") return;
+  private addToOverflow(filters: OverflowFilter[], hash: number, remembered: Remembered): void {
+    if (remembered.seen === "") return;
+    const { bits } = this.filterFor(filters, remembered);
+    setBit(bits, bitOf(hash, bits));
+  }
+
+  /** Keys of one kind that end in the same period share a filter, so each filter ends, however busy the session is. */
+  private filterFor(filters: OverflowFilter[], { isOnQuorum, untilMs }: Remembered | OverflowFilter): OverflowFilter {
     const periodOf = (timeMs: number) => Math.floor(timeMs / this.ttlMs);
-    let filter = filters.find((each) => periodOf(each.untilMs) === periodOf(untilMs));
+    const ofKind = filters.filter((each) => each.isOnQuorum === isOnQuorum);
+    let filter = ofKind.find((each) => periodOf(each.untilMs) === periodOf(untilMs));
     // Only a token of a session with another `ttl` can have two other periods.
-    if (filters.length === FILTERS_MAX) filter ??= filters.reduce((a, b) => (a.untilMs > b.untilMs ? a : b));
+    if (ofKind.length === FILTERS_MAX) filter ??= ofKind.reduce((a, b) => (a.untilMs > b.untilMs ? a : b));
     if (filter === undefined) {
-      filter = { bits: new Uint8Array(FILTER_BITS / 8), untilMs };
+      filter = emptyFilter(isOnQuorum, untilMs);
       filters.push(filter);
     }
     filter.untilMs = Math.max(filter.untilMs, untilMs);
-    setBit(filter.bits, hash % FILTER_BITS);
+    return filter;
   }
+}
+
+/** Whether the session cannot name what it has seen of a key, but a read at QUORUM finds it. */
+export function needsQuorum({ seen, isOnQuorum }: SessionCall): boolean {
+  return isOnQuorum && seen === ALL_OWNERS_TEXT;
 }
 
 /** A hash of 53 bits, which a number holds exactly. */
@@ -183,16 +225,19 @@ function hashOf({ bucket, key, sort }: Address): number {
   return (wordAt(digest, 0) >>> 11) * 2 ** 32 + wordAt(digest, 4);
 }
 
-function encodeKey(hash: number, { seen, untilMs }: Remembered): Uint8Array {
-  const bytes = Buffer.from(seen, "base64url");
-  return new Writer().u53(hash).varint(untilMs).varint(bytes.length).raw(bytes).finish();
+function bitOf(hash: number, bits: Uint8Array): number {
+  return hash % (8 * bits.length);
 }
 
-/** A changed bit could otherwise hide a key, and its reads would be stale in silence. */
-function checksumOf(content: Uint8Array): Uint8Array {
-  return hash128(HASH_SEED, content).subarray(0, CHECKSUM_BYTES);
+/** Two answers `ALL_OWNERS` may stand for different states. */
+function isSameState(a: string, b: string): boolean {
+  return a === b && a !== ALL_OWNERS_TEXT;
 }
 
-function joined(a: string, b: string): string {
-  return a === b ? a : seenText(joinSeen(parseSeen(a) ?? ALL_OWNERS, parseSeen(b) ?? ALL_OWNERS));
+function joined(a: Readonly<Remembered>, b: Readonly<Remembered>): Remembered {
+  const untilMs = Math.max(a.untilMs, b.untilMs);
+  if (a.seen === "" || b.seen === "") return { ...(a.seen === "" ? b : a), untilMs };
+  if (isSameState(a.seen, b.seen)) return { seen: a.seen, isOnQuorum: a.isOnQuorum || b.isOnQuorum, untilMs };
+  const seen = seenText(joinSeen(parseSeen(a.seen) ?? ALL_OWNERS, parseSeen(b.seen) ?? ALL_OWNERS));
+  return { seen, isOnQuorum: a.isOnQuorum && b.isOnQuorum, untilMs };
 }

@@ -2,49 +2,77 @@
  * The class behind `db.session()`. Its buckets are ordinary ones, whose requests also say what the session has seen.
  */
 
-import { ALL_OWNERS_TEXT, seenTextOfRegister } from "../../core/crdt/seen.js";
 import { parseDurationMs } from "../../util/text.js";
 import { levelsOf } from "../arguments.js";
 import { ClientBucket } from "../bucket.js";
-import type { HttpAnswer } from "../connection/messages.js";
 import type { Address } from "../contexts.js";
-import { badRequest } from "../errors.js";
+import { BadRequestError, badRequest } from "../errors.js";
 import { shown } from "../json.js";
 import { checkBucketOptions, checkOptions } from "../option-checks.js";
-import type { SchemaOptions } from "../options.js";
+import type { Bucket, Consistency, SchemaOptions } from "../options.js";
 import { SchemaBucket } from "../schema.js";
 import type { ClientParts, InSession } from "../shared.js";
-import { SESSION_TTL_MS, SeenKeys } from "./seen-keys.js";
-import { SESSION_CALLS, type Session, type SessionBucket, type SessionOptions } from "./types.js";
+import { CookieOfWrites } from "./cookies.js";
+import { isQuorum, warnIfLowered } from "./levels.js";
+import { SessionRequest } from "./request.js";
+import { SESSION_TTL_MS, SeenKeys, type SessionKind } from "./seen-keys.js";
+import {
+  LIST_CALLS,
+  SESSION_CALLS,
+  type SessionCookie,
+  type SessionOptions,
+  type SessionTokens,
+  type WritesSession,
+  type WritesSessionBucket,
+} from "./types.js";
 
 const TTL_MS_MAX = 365 * 24 * 3_600_000;
 
 /** Batches and transactions refuse these by name: they would leave the session without a sign. */
 export const SESSION_BUCKET_OBJECTS = new WeakSet<object>();
 
-export class ClientSession implements Session {
+export class ClientSession implements WritesSession {
   private readonly shared: ClientParts;
   private readonly keys: SeenKeys;
+  private readonly writes: CookieOfWrites;
+  private readonly isOfWrites: boolean;
 
   constructor(
     shared: ClientParts,
-    token: string | null | undefined,
+    given: SessionTokens,
     private readonly options: SessionOptions,
   ) {
-    if (typeof (token ?? "") !== "string")
-      throw badRequest(`session takes a token or undefined, and then its options, not ${shown(token)}`);
+    const tokens = checkedTokens(given);
     checkOptions("session", options);
-    this.keys = new SeenKeys(token ?? "", ttlMsOf(options), () => shared.world.wallMs());
-    this.shared = { ...shared, levels: levelsOf(options, shared.levels), session: (address) => this.begin(address) };
+    const { remember = "all" } = options;
+    if (remember !== "all" && remember !== "writes")
+      throw badRequest(`session: remember takes 'all' or 'writes', not ${shown(remember)}`);
+    this.isOfWrites = remember === "writes";
+
+    const isTooLow = this.isOfWrites && !isQuorum(shared.levels.write);
+    const levels = levelsOf(options, isTooLow ? { read: shared.levels.read } : shared.levels);
+    this.shared = { ...shared, levels };
+
+    const ttlMs = ttlMsOf(options);
+    const byLevels: SessionKind = isQuorum(levels.read) && isQuorum(levels.write) ? "quorum" : "any";
+    this.keys = new SeenKeys("", ttlMs, () => shared.world.wallMs(), undefined, this.isOfWrites ? "writes" : byLevels);
+    this.writes = new CookieOfWrites(this.keys, tokens, ttlMs);
+    for (const token of tokens) this.join(token, this.isOfWrites && Array.isArray(given));
   }
 
-  bucket<Value, Input>(name: string, options: Partial<SchemaOptions<Value, Input>> = {}): SessionBucket<Value, Input> {
+  bucket<Value, Input>(
+    name: string,
+    options: Partial<SchemaOptions<Value, Input>> = {},
+  ): WritesSessionBucket<Value, Input> {
     checkBucketOptions(options);
-    const shared = { ...this.shared, levels: levelsOf(options, this.shared.levels) };
+    const shared = { ...this.shared, levels: levelsOf(options, this.shared.levels), session: this.begin };
     const { schema } = options;
     const whole = schema === undefined ? new ClientBucket(shared, name, 0) : new SchemaBucket(shared, name, schema);
     const calls = SESSION_CALLS.map((call) => [call, whole[call].bind(whole)]);
-    const bucket = { name, ...Object.fromEntries(calls) };
+    const lists = this.isOfWrites
+      ? LIST_CALLS.map((call) => [call, this.listCall(name, call, shared.levels.read)])
+      : [];
+    const bucket = { name, ...Object.fromEntries([...calls, ...lists]) };
     SESSION_BUCKET_OBJECTS.add(bucket);
     return bucket;
   }
@@ -53,16 +81,57 @@ export class ClientSession implements Session {
     return this.keys.token();
   }
 
-  private begin(address: Address): InSession {
-    const call = this.keys.begin(address);
-    const onAnswer = ({ headers, replicas }: HttpAnswer) => {
-      // A direct answer has no such header, and is given only if the context of its register is all that the session has now seen.
-      const ifAbsent = () => (replicas ? seenTextOfRegister(String(headers["murmur-context"])) : ALL_OWNERS_TEXT);
-      call.onAnswered((headers["murmur-seen"] as string | undefined) ?? ifAbsent());
-      if (headers["murmur-reset"] !== undefined) this.options.onReset?.({ ...address, sort: address.sort });
-    };
-    return { parameter: `seen=${call.seen}&`, onAnswer };
+  cookie(): SessionCookie | undefined {
+    if (!this.isOfWrites) throw badRequest("session.cookie needs db.session(tokens, { remember: 'writes' })");
+    return this.writes.cookie();
   }
+
+  /** One damaged cookie must neither lock its user out, nor hide the write that it had. */
+  private join(token: string, mayBeDamaged: boolean): void {
+    try {
+      this.keys.join(token);
+    } catch (error) {
+      if (!mayBeDamaged || !(error instanceof BadRequestError)) throw error;
+      this.keys.join(this.keys.tokenOfAnyWrites());
+    }
+  }
+
+  /** A quorum has all writes of the session, so a list needs to know nothing of them. */
+  private listCall(name: string, call: (typeof LIST_CALLS)[number], level: Consistency | undefined): unknown {
+    return (...parameters: unknown[]): unknown => {
+      const levels = { read: isQuorum(level) ? level : "QUORUM" };
+      const bucket: Bucket = new ClientBucket({ ...this.shared, levels }, name, 0);
+      const { r, consistency } = Object(parameters.at(-1));
+      if ((r ?? consistency ?? level) === undefined) warnIfLowered(this.shared, name, "read", "QUORUM");
+      return Reflect.apply(bucket[call], bucket, parameters);
+    };
+  }
+
+  private readonly begin = (address: Address, isWrite: boolean, named: Consistency | undefined): InSession => {
+    const { shared, isOfWrites } = this;
+    const ownLevel = isWrite && isOfWrites ? "QUORUM" : undefined;
+    if (ownLevel !== undefined && !isQuorum(named ?? ownLevel)) {
+      throw badRequest(
+        `a session with remember: 'writes' writes at QUORUM, EACH_QUORUM or ALL, not at ${shown(named)}; leave the level out, or write through db.bucket`,
+      );
+    }
+
+    const call = this.keys.begin(address);
+    return new SessionRequest(shared, call, named ?? ownLevel, (seen, isAtQuorum, isReset) => {
+      // A read brings all that it returns to its replicas. A write may bring them only its own change.
+      if (isWrite || !isOfWrites) call.onAnswered(seen, isAtQuorum && (!isWrite || call.isOnQuorum));
+      else if (isReset) call.onAnswered(seen, true);
+      if (isWrite && isOfWrites) this.writes.onWritten(address);
+      if (named === undefined) warnIfLowered(shared, address.bucket, isWrite ? "write" : "read", ownLevel ?? "ONE");
+      if (isReset) this.options.onReset?.({ ...address, sort: address.sort });
+    });
+  };
+}
+
+function checkedTokens(given: SessionTokens): string[] {
+  const tokens = [given].flat().map((token) => token ?? "");
+  if (tokens.every((token) => typeof token === "string")) return tokens;
+  throw badRequest(`session takes a token, a list of tokens or undefined, and then its options, not ${shown(given)}`);
 }
 
 function ttlMsOf({ ttl = SESSION_TTL_MS }: SessionOptions): number {

@@ -22,14 +22,40 @@ export const SESSION_CALLS = [
   "field",
 ] as const;
 
+/** The calls about many keys or cells, which a session with `remember: 'writes'` makes at QUORUM. */
+export const LIST_CALLS = [
+  "getMany",
+  "keys",
+  "eachKey",
+  "entries",
+  "range",
+  "eachCell",
+  "countCells",
+  "index",
+] as const;
+
+/** One token, none, or a list of tokens to join. */
+export type SessionTokens = string | null | undefined | readonly (string | null | undefined)[];
+
 /** A bucket within a session. It has no listings, queries, batches, feeds or conditional writes. */
 export type SessionBucket<Value = unknown, Input = Value> = Pick<
   Bucket<Value, Input>,
   "name" | (typeof SESSION_CALLS)[number]
 >;
 
+/** A bucket within a session that has `remember: 'writes'`. */
+export type WritesSessionBucket<Value = unknown, Input = Value> = Pick<
+  Bucket<Value, Input>,
+  keyof SessionBucket | (typeof LIST_CALLS)[number]
+>;
+
 /** Options of `db.session()`. The levels are the defaults of its calls. Default: those of the client, or else `ONE`. */
 export interface SessionOptions extends LevelOptions {
+  /**
+   * What the token holds. With `writes`, writes and lists use `QUORUM`, and no call needs more than a quorum.
+   * Default: `all`, which has the reads too.
+   */
+  readonly remember?: "all" | "writes" | undefined;
   /** How long the session remembers a key after its last call on it: `10m`, or milliseconds. Default: `1h`. */
   readonly ttl?: string | number | undefined;
   /** Called when no replica has what the session had seen of a key any more. See `reset` of the results. */
@@ -45,8 +71,33 @@ export interface Session {
   ): SessionBucket<Value, Input>;
   bucket<Value = unknown, Input = Value>(name: string, options?: LevelOptions): SessionBucket<Value, Input>;
   /**
-   * Returns what the finished calls have seen, for `db.session(token)` in any process. It fits a cookie: it has at most
-   * 2,800 characters of base64url, and is empty while there is nothing to remember.
+   * Returns what the finished calls have seen, for `db.session(token)` in any process. It has at most 2,800
+   * characters of base64url, or 1,024 with `remember: 'writes'`, and is empty while there is nothing to remember.
    */
   token(): string;
+}
+
+/** A session with `remember: 'writes'`, whose reads and lists include all that it has written. */
+export interface WritesSession extends Session {
+  /** As `session.bucket`, but the bucket also has lists and queries. */
+  bucket<Value, Input = Value>(
+    name: string,
+    options: Omit<SchemaOptions<Value, Input>, "coalesceMs">,
+  ): WritesSessionBucket<Value, Input>;
+  bucket<Value = unknown, Input = Value>(name: string, options?: LevelOptions): WritesSessionBucket<Value, Input>;
+  /**
+   * Returns the cookie for the writes since `db.session`, or undefined if there were none. It adds to the cookies that
+   * the browser has, so give `db.session` the values of all whose names begin with `murmur-`.
+   */
+  cookie(): SessionCookie | undefined;
+}
+
+/** A cookie for the response to a request that has written. */
+export interface SessionCookie {
+  /** A name that begins with `murmur-`. */
+  readonly name: string;
+  /** A token of at most 150 characters. */
+  readonly value: string;
+  /** How long the browser should keep the cookie, in milliseconds. */
+  readonly maxAgeMs: number;
 }

@@ -27,7 +27,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     "overflow-without-bit",
     "a session forgets a key that has no room",
     "client/sessions/seen-keys.js",
-    "setBit(filter.bits, hash % FILTER_BITS);",
+    "setBit(bits, bitOf(hash, bits));",
     "",
   ),
   {

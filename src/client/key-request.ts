@@ -1,0 +1,70 @@
+/**
+ * Sends a request about one key or cell to a replica of that key.
+ */
+
+import { utf8 } from "../util/bytes.js";
+import { keyPath } from "../util/network.js";
+import { writeRefusalOfOldNode } from "./cluster-call.js";
+import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
+import type { Address } from "./contexts.js";
+import { begin, type Call, type CallBounds } from "./operation.js";
+import type { Consistency } from "./options.js";
+import type { ClientParts } from "./shared.js";
+import { levelParameter } from "./values.js";
+
+export interface KeyRequest
+  extends Pick<HttpRequest, "method" | "headers" | "body">,
+    Pick<Call, "mayHedge" | "isIdempotent" | "clock" | "onFailed"> {
+  readonly address: Address;
+  readonly level: Consistency | undefined;
+  /** The parameters besides the level, the sort key and the timeout, ready for more. */
+  readonly query: string;
+  onAnswer(answer: HttpAnswer, node: string): void;
+}
+
+/** In a read, this condition leaves the value out. HEAD would also leave out the reason of a failure. */
+export const IF_ABSENT: readonly string[] = ["If-None-Match", "*"];
+
+/** `seen` is what the request's session has seen of the key. Throws as `begin` does. */
+export function sendKeyRequest(shared: ClientParts, request: KeyRequest, bounds: CallBounds, seen?: string): void {
+  const { method, headers, body } = request;
+  const { bucket, key, sort } = request.address;
+  const isWrite = method !== "GET";
+  const path = keyPath(bucket, key);
+  const level = levelParameter(isWrite ? "w" : "r", request.level);
+  const parameters = parameter("seen", seen) + level + request.query + parameter("sort", sort);
+  const keyBytes = utf8(key);
+  const isKeyed = method !== "POST" && sort === undefined && shared.knownNodes.typeOf(bucket) === "register";
+
+  const call: Call = {
+    kind: "key",
+    isWrite,
+    owners: shared.knownNodes.ownersOf(bucket, key, keyBytes),
+    mayHedge: request.mayHedge,
+    isIdempotent: request.isIdempotent,
+    clock: request.clock,
+    request(timeoutMs, repeatedMs) {
+      const repeated = repeatedMs === undefined ? "" : `repeated=${repeatedMs}ms&`;
+      const queryText = `${parameters}${repeated}timeout=${timeoutMs}ms`;
+      const keyed = isKeyed ? { bucket, key: keyBytes, queryText } : undefined;
+      return { method, path: `${path}?${queryText}`, headers, body, keyed };
+    },
+    take(answer, from) {
+      if (!isResult(answer)) return writeRefusalOfOldNode(answer, from.url) ?? false;
+      request.onAnswer(answer, from.url);
+      return true;
+    },
+    onFailed: request.onFailed,
+  };
+  begin(shared, call, bounds);
+}
+
+/** Whether the answer is a result: a value, several, none, or a successful write. */
+function isResult({ status, headers }: HttpAnswer): boolean {
+  const isKnown = status === 200 || status === 204 || status === 300 || status === 304 || status === 404;
+  return isKnown && headers["murmur-context"] !== undefined;
+}
+
+export function parameter(name: string, value: string | undefined): string {
+  return value === undefined ? "" : `${name}=${encodeURIComponent(value)}&`;
+}

@@ -1,0 +1,103 @@
+/**
+ * One request of a session. Mostly it only tells the node what the session has seen of the key.
+ *
+ * A node asks all owners for what has overflowed, and for what it cannot find. If a quorum had that, a read at QUORUM
+ * is enough, so the client makes one, and the request does not fail while a minority is down.
+ */
+
+import { ALL_OWNERS, ALL_OWNERS_TEXT, hasAllSeen, parseSeen, seenTextOfRegister } from "../../core/crdt/seen.js";
+import { countdown } from "../cluster-call.js";
+import type { HttpAnswer } from "../connection/messages.js";
+import { MurmurError } from "../errors.js";
+import { IF_ABSENT, type KeyRequest, sendKeyRequest } from "../key-request.js";
+import type { CallBounds } from "../operation.js";
+import type { Consistency } from "../options.js";
+import { isTransient } from "../retry.js";
+import type { ClientParts, InSession } from "../shared.js";
+import { isOne, isQuorum } from "./levels.js";
+import { needsQuorum, type SessionCall } from "./seen-keys.js";
+
+export class SessionRequest implements InSession {
+  readonly seen: string | undefined;
+
+  constructor(
+    private readonly shared: ClientParts,
+    private readonly call: SessionCall,
+    private level: Consistency | undefined,
+    private readonly onSeen: (seen: string, isAtQuorum: boolean, isReset: boolean) => void,
+  ) {
+    this.seen = needsQuorum(call) ? undefined : call.seen;
+  }
+
+  onAnswer(answer: HttpAnswer): void {
+    this.onSeen(seenIn(answer), isQuorum(this.level), answer.headers["murmur-reset"] !== undefined);
+  }
+
+  send(request: KeyRequest, bounds: CallBounds): void {
+    const leftMs = countdown(this.shared, bounds.timeoutMs);
+    const rest = (): CallBounds => ({ timeoutMs: leftMs(), signal: bounds.signal });
+    if (this.seen === undefined) {
+      const isOwnQuorumRead = request.method === "GET" && (isOne(this.level) || isQuorum(this.level));
+      if (isOwnQuorumRead) this.sendWith(undefined, request, bounds);
+      else this.sendAfterQuorumRead(request, bounds, rest, request.onFailed);
+      return;
+    }
+
+    const onFailed = (error: unknown): void => {
+      const isBehind = error instanceof MurmurError && error.code === "behind" && !error.mayHaveApplied;
+      if (!isBehind || !this.call.isOnQuorum) return request.onFailed(error);
+      // Without a quorum, the first error says best what is missing.
+      const onNoQuorum = (next: unknown) =>
+        request.onFailed(next instanceof MurmurError && isTransient(next) ? error : next);
+      try {
+        this.sendAfterQuorumRead(request, rest(), rest, onNoQuorum);
+      } catch (refusal) {
+        request.onFailed(refusal);
+      }
+    };
+    this.sendWith(this.seen, { ...request, onFailed }, bounds);
+  }
+
+  /** Learns what a quorum has of the key, and sends the request as if the session had seen that. */
+  private sendAfterQuorumRead(
+    request: KeyRequest,
+    bounds: CallBounds,
+    rest: () => CallBounds,
+    onFailed: KeyRequest["onFailed"],
+  ): void {
+    const { shared } = this;
+    const { address } = request;
+    const onAnswer = (answer: HttpAnswer): void => {
+      const found = seenIn(answer);
+      const isReset = lacks(found, this.call.seen, shared.knownNodes.typeOf(address.bucket) === "register");
+      this.sendWith(found === ALL_OWNERS_TEXT ? undefined : found, request, rest(), isReset);
+    };
+    const read = { method: "GET", level: "QUORUM", query: "", headers: IF_ABSENT, body: undefined } as const;
+    const attempts = { mayHedge: shared.mayHedge, isIdempotent: false, clock: undefined };
+    sendKeyRequest(shared, { ...read, ...attempts, address, onAnswer, onFailed }, bounds, "");
+  }
+
+  /** Without `seen`, the request itself goes to a quorum. */
+  private sendWith(seen: string | undefined, request: KeyRequest, bounds: CallBounds, isReset = false): void {
+    if (seen === undefined && isOne(this.level)) this.level = "QUORUM";
+    const onAnswer = (given: HttpAnswer, node: string): void => {
+      const answer = isReset ? { ...given, headers: { ...given.headers, "murmur-reset": "true" } } : given;
+      this.onAnswer(answer);
+      request.onAnswer(answer, node);
+    };
+    const sent = seen ?? (isQuorum(this.level) ? "" : ALL_OWNERS_TEXT);
+    sendKeyRequest(this.shared, { ...request, level: this.level, onAnswer }, bounds, sent);
+  }
+}
+
+/** A direct answer has no `Murmur-Seen`, and is given only if its context is all that the session has now seen. */
+function seenIn({ headers, replicas }: HttpAnswer): string {
+  const seen = headers["murmur-seen"] as string | undefined;
+  return seen ?? (replicas ? seenTextOfRegister(String(headers["murmur-context"])) : ALL_OWNERS_TEXT);
+}
+
+/** Whether a state is known to lack something that the session had seen. */
+function lacks(foundText: string, seenText: string, isRegister: boolean): boolean {
+  const [found = ALL_OWNERS, seen = ALL_OWNERS] = [parseSeen(foundText), parseSeen(seenText)];
+  return found !== ALL_OWNERS && seen !== ALL_OWNERS && !hasAllSeen(found, seen, isRegister);
+}
