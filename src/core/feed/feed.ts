@@ -174,7 +174,10 @@ class Reader {
     const { cursor, filter, request } = this;
     const { bucket, deadlineMs } = request;
     const feed = ring.features.get(bucket)?.feed?.number;
-    if (isDropped(many.ring.topology, bucket)) return this.expire("the bucket has been dropped");
+    if (isDropped(many.ring.topology, bucket)) {
+      if (cursor !== undefined) return this.expire("the bucket has been dropped");
+      return this.abort("unavailable", `the bucket ${publicNameOf(bucket)} has just been dropped: ask again`);
+    }
     if (feed === undefined) {
       const name = publicNameOf(bucket);
       const detail = `the bucket ${name} has no feed: \`murmur bucket set ${name} --feed on\` switches it on`;

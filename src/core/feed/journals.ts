@@ -29,7 +29,7 @@ interface JournalsParts {
   readonly storage: Storage;
   readonly clock: Pick<Clock, "wallMs">;
   readonly log: Log;
-  readonly ring: Pick<Ring, "self" | "features" | "placements" | "ownedBy">;
+  readonly ring: Pick<Ring, "self" | "topology" | "features" | "placements" | "ownedBy">;
   readonly replica: Pick<Replica, "isOwnAndReady" | "pending">;
   readonly readiness: Pick<Readiness, "isReady">;
   readonly entryAges: Pick<EntryAges, "nowUs">;
@@ -57,6 +57,8 @@ export class Journals implements Deriver {
   private byBucket = new Map<string, Journal>();
   private byNumber = new Map<number | undefined, Journal>();
   private readonly pending: PendingChange[] = [];
+  /** The step of the topology for which the present journals were opened. */
+  private followedStep = 0;
 
   constructor(private readonly parts: JournalsParts) {}
 
@@ -76,6 +78,7 @@ export class Journals implements Deriver {
     }
     this.byBucket = byBucket;
     this.byNumber = new Map(this.all.map((journal) => [journal.feed, journal]));
+    this.followedStep = this.parts.ring.topology.step;
   }
 
   concerns(bucket: string): boolean {
@@ -121,7 +124,10 @@ export class Journals implements Deriver {
     const { storage, clock, log, horizon, requiredAbilities } = this.parts;
     const journal = new Journal(storage, feed, bucket, Math.floor(clock.wallMs() * 1000));
     if (journal.isBegun) return journal;
-    if (!this.isBlank) {
+    // All feeds share the horizon, so a needless raise could end the cursors of the others. The first feed raises it in
+    // any case, because it also tells one cluster's cursors from another's.
+    const sparesOthers = this.byBucket.size > 0 && this.isNewGeneration(bucket);
+    if (!this.isBlank && !sparesOthers) {
       horizon.raise();
       if (!this.isReadyAnywhere) log.warn(ROWS_BEFORE_FEED, { bucket: publicNameOf(bucket) });
     }
@@ -131,6 +137,12 @@ export class Journals implements Deriver {
       journal.isBeginning = false;
     });
     return journal;
+  }
+
+  /** Whether a bucket can have no rows here, because this node has refused all requests of its steps until now. */
+  private isNewGeneration(bucket: string): boolean {
+    const generation = this.parts.ring.topology.drops?.generations.get(publicNameOf(bucket));
+    return generation !== undefined && generation.step > this.followedStep + 1;
   }
 
   /** Whether the store has yet to get all its rows, so that each of them will have an entry. */

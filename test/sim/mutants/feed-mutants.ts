@@ -137,6 +137,18 @@ export const FEED_MUTANTS: readonly DirectedMutant[] = [
     killedBy: [PAGES, "has written without entries"],
   },
   {
+    name: "drop-raises-horizon",
+    defect: "the feed that begins with a drop raises the horizon of all other feeds",
+    edits: [{ file: JOURNALS, find: " && !sparesOthers", replace: "" }],
+    killedBy: ["core/feed/feed-drops.test", "the drop of another bucket"],
+  },
+  {
+    name: "drop-expires-first-request",
+    defect: "a reader without a cursor is told that its cursor has expired",
+    edits: [{ file: "core/feed/feed.js", find: "if (cursor !== undefined)", replace: "if (true)" }],
+    killedBy: ["core/feed/feed-drops.test", "first request meets a drop"],
+  },
+  {
     name: "journal-trimmed-after-outage",
     defect: "a node trims its journal as soon as it is back",
     edits: [{ file: UPKEEP, find: "this.trimHold.isOver", replace: "true" }],
