@@ -27,6 +27,7 @@ export const RELEASES: readonly Release[] = [
   { commit: "c0f2a781", hasAgreement: true, hasLog: true, hasTransactions: false },
   { commit: "3466d746", hasAgreement: true, hasLog: true, hasTransactions: true },
   { commit: "0c7edef3", hasAgreement: true, hasLog: true, hasTransactions: true },
+  { commit: "7ec91094", hasAgreement: true, hasLog: true, hasTransactions: true },
 ];
 
 /** These folders have files with the same names as those that tests look for. */
