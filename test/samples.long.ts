@@ -73,6 +73,8 @@ for (const [name, code] of [...samples()].filter(([name]) => isShort(name))) {
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8").on("data", (text: string) => {
         said += text;
+        // A server runs until it is told to stop, and must then end by itself.
+        if (text === "listening\n") child.kill("SIGTERM");
       });
     }
     const [code_] = await once(child, "close");

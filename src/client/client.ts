@@ -10,7 +10,6 @@
  * It retries what is safe to retry, sends a slow read to a second node, and avoids nodes that do not answer.
  */
 
-import { nearestName } from "../util/text.js";
 import { TokenBucket } from "../util/token-bucket.js";
 import { TransientSet } from "../util/transient-map.js";
 import { checkedCa, checkedUrls, droppedPathsOf } from "./addresses.js";
@@ -25,15 +24,7 @@ import type {
   ListedBucket,
   ListedIndex,
 } from "./admin/types.js";
-import {
-  type Authorize,
-  authorizeWith,
-  checkBucket,
-  checkedTimeout,
-  checkedTimer,
-  levelsOf,
-  NO_LEVELS,
-} from "./arguments.js";
+import { authorizeWith, checkBucket, checkedTimeout, levelsOf, NO_LEVELS } from "./arguments.js";
 import { runBatch } from "./batch.js";
 import { checkedBatch } from "./batch-checks.js";
 import type {
@@ -48,12 +39,13 @@ import type {
 import { ClientBucket } from "./bucket.js";
 import { checkOwnLevels, withBucketNames } from "./bucket-objects.js";
 import { CallQueue } from "./call-turns.js";
+import { checkedLimits, checkedWindow, withHeaders } from "./client-options.js";
 import { learnNow } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
+import { Drain, drainMsOf } from "./drain.js";
 import { badRequest, closedError, OverloadedError } from "./errors.js";
 import { Watches } from "./feed/shared-reader.js";
-import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
 import { Locks } from "./locks.js";
 import { publish } from "./messaging/publish.js";
 import { Subscriptions } from "./messaging/subscriptions.js";
@@ -72,11 +64,14 @@ import type {
   BucketOptions,
   CallOptions,
   ClientStats,
+  CloseOptions,
   MurmurClientOptions,
+  ReadyOptions,
   SchemaOptions,
   Single,
 } from "./options.js";
 import { PlainGets } from "./plain-gets.js";
+import { awaitReady } from "./ready.js";
 import { RingLearner } from "./ring-learner.js";
 import type { BucketDescription } from "./ring-view.js";
 import { SchemaBucket } from "./schema.js";
@@ -176,6 +171,7 @@ export type {
   ChangeOptions,
   ChangeResult,
   ClientStats,
+  CloseOptions,
   CompareOptions,
   CompareResult,
   Consistency,
@@ -206,6 +202,7 @@ export type {
   PutOptions,
   RangeOptions,
   ReadResult,
+  ReadyOptions,
   Replica,
   Schema,
   SchemaIssue,
@@ -261,6 +258,7 @@ const CHECK_INTERVAL_MS = 20;
  */
 export class MurmurClient {
   private readonly shared: ClientParts;
+  private readonly begun: ClientParts;
   private readonly coalesceMs: number;
   private readonly buckets = new Map<string, ClientBucket>();
   private readonly subscriptions: Subscriptions;
@@ -299,13 +297,25 @@ export class MurmurClient {
       levels: levelsOf(options, NO_LEVELS),
       mayHedge: options.hedge !== "never",
       ...this.admission(() => this.isClosed),
+      drain: new Drain(),
       locks: new Locks(world),
       callQueue: new CallQueue(),
       watches: new Watches(),
       feedAdmission: { ...this.admission(() => this.isClosed), retries: new TokenBucket(limits.retryTokensMax) },
       lockAdmission: this.admission(() => this.isDisconnected),
     };
+    this.begun = { ...this.shared, isBegun: true };
     this.subscriptions = new Subscriptions(this.shared);
+  }
+
+  /**
+   * Waits until a node serves requests at a quorum, and accepts this client's token. Each call asks anew, so it also suits
+   * a health route. When the time is over, it rejects with the last error.
+   *
+   *     await db.ready({ timeoutMs: 30_000 })
+   */
+  ready(options: ReadyOptions = {}): Promise<void> {
+    return awaitReady(this.shared, options);
   }
 
   /**
@@ -350,7 +360,7 @@ export class MurmurClient {
     options: Pick<CallOptions, "timeoutMs" | "signal"> = {},
   ): Promise<BucketDescription> {
     checkBucket(name);
-    const { buckets, defaults } = await learnNow(this.shared, options);
+    const { buckets, defaults } = await this.asOneCall((parts) => learnNow(parts, options));
     const { type, cells, writes, ttlMs } = buckets.find(({ bucket }) => bucket === name) ?? defaults;
     return { type, cells, writes, ttlMs };
   }
@@ -361,12 +371,12 @@ export class MurmurClient {
    *     await db.createBucket('users', { writes: 'agreed', indexes: { byEmail: ['email'] } })
    */
   createBucket(name: string, options: CreateBucketOptions = {}): Promise<AdminResult> {
-    return createBucket(this.shared, name, options);
+    return this.asOneCall((parts) => createBucket(parts, name, options));
   }
 
   /** Lists the buckets that are declared or have held keys, with their settings and the origin of each. */
   listBuckets(options: AdminOptions = {}): Promise<ListedBucket[]> {
-    return listBuckets(this.shared, options);
+    return this.asOneCall((parts) => listBuckets(parts, options));
   }
 
   /**
@@ -376,12 +386,12 @@ export class MurmurClient {
    *     await db.alterBucket('sessions', { reset: ['ttl'] })
    */
   alterBucket(name: string, options: AlterBucketOptions): Promise<AdminResult> {
-    return alterBucket(this.shared, name, options);
+    return this.asOneCall((parts) => alterBucket(parts, name, options));
   }
 
   /** Drops a bucket with all its keys, its feed and its indexes, if there is one of this name. */
   dropBucket(name: string, options: AdminOptions = {}): Promise<AdminResult> {
-    return dropBucket(this.shared, name, options);
+    return this.asOneCall((parts) => dropBucket(parts, name, options));
   }
 
   /**
@@ -395,17 +405,17 @@ export class MurmurClient {
     fields: readonly string[],
     options: CreateIndexOptions = {},
   ): Promise<AdminResult> {
-    return createIndex(this.shared, bucket, name, fields, options);
+    return this.asOneCall((parts) => createIndex(parts, bucket, name, fields, options));
   }
 
   /** Lists the secondary indexes of one bucket, or of all. */
   listIndexes(bucket?: string, options: AdminOptions = {}): Promise<ListedIndex[]> {
-    return listIndexes(this.shared, bucket, options);
+    return this.asOneCall((parts) => listIndexes(parts, bucket, options));
   }
 
   /** Drops a secondary index, if there is one of this name. The values stay. */
   dropIndex(bucket: string, name: string, options: AdminOptions = {}): Promise<AdminResult> {
-    return dropIndex(this.shared, bucket, name, options);
+    return this.asOneCall((parts) => dropIndex(parts, bucket, name, options));
   }
 
   /**
@@ -444,11 +454,13 @@ export class MurmurClient {
     options?: BatchSettings,
   ): Promise<TypedResult<BatchResult<Value>, Read>>;
   async batch(items: object, options?: BatchSettings): Promise<BatchResult> {
-    return withBucketNames(this.shared, items, ["reads", "writes"], (named: BatchOptions) => {
-      const batch = checkedBatch(named, options);
-      if (named !== items) checkOwnLevels(this.shared, items, levelsOf(batch, NO_LEVELS));
-      return runBatch(this.shared, batch);
-    });
+    return this.asOneCall((parts) =>
+      withBucketNames(parts, items, ["reads", "writes"], (named: BatchOptions) => {
+        const batch = checkedBatch(named, options);
+        if (named !== items) checkOwnLevels(this.shared, items, levelsOf(batch, NO_LEVELS));
+        return runBatch(parts, batch);
+      }),
+    );
   }
 
   /**
@@ -465,7 +477,7 @@ export class MurmurClient {
     work: (tx: Transaction) => Result | Promise<Result>,
     options: TransactionOptions = {},
   ): Promise<Result> {
-    return runTransaction(this.shared, work, options);
+    return this.asOneCall((parts) => runTransaction(parts, work, options));
   }
 
   /**
@@ -485,8 +497,8 @@ export class MurmurClient {
     options?: TransactOptions,
   ): Promise<TransactResult>;
   async transact(items: object, options: TransactOptions = {}): Promise<TransactResult> {
-    return await withBucketNames(this.shared, items, ["writes", "checks"], (named: TransactItems) =>
-      transact(this.shared, named, options),
+    return await this.asOneCall((parts) =>
+      withBucketNames(parts, items, ["writes", "checks"], (named: TransactItems) => transact(parts, named, options)),
     );
   }
 
@@ -515,14 +527,18 @@ export class MurmurClient {
   }
 
   /**
-   * Closes all connections. Calls under way, and all later ones, reject with a ClosedError.
+   * Closes all connections. Later calls reject with a ClosedError, and without `drain` so do those under way.
    *
-   * The signals of this client's locks fire at once. Each lock is released when the task of `lead` has ended, or at its
+   * The signals of this client's locks fire next. Each lock is released when the task of `lead` has ended, or at its
    * `release`. This call waits for that for a second at most; a lock whose task goes on ends by its ttl.
    *
    * After `await using db = new MurmurClient(…)`, the end of the block closes the client.
    */
-  async close(): Promise<void> {
+  async close(options?: CloseOptions): Promise<void> {
+    const drainMs = drainMsOf(options);
+    if (drainMs !== undefined) await this.shared.drain.run(this.shared, drainMs);
+    this.shared.drain.end();
+
     this.isClosed = true;
     this.subscriptions.close();
     for (const operation of [...this.shared.underWay, ...this.shared.feedAdmission.underWay]) operation.close();
@@ -533,6 +549,10 @@ export class MurmurClient {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  private asOneCall<Result>(call: (parts: ClientParts) => Promise<Result>): Promise<Result> {
+    return this.shared.drain.follow(this.shared, () => call(this.begun));
   }
 
   private disconnect(): void {
@@ -566,32 +586,3 @@ export class MurmurClient {
 
 /** Bucket names may come from users of the application: the cache must not grow with them. */
 const BUCKETS_CACHED_MAX = 1000;
-
-/** Longer waits would look like a stall to callers. */
-const COALESCE_MS_MAX = 1000;
-
-function withHeaders(authorize: Authorize, headersFor: MurmurClientOptions["headersFor"]): Authorize {
-  if (headersFor === undefined) return authorize;
-  return (url) => () => [...authorize(url)(), ...Object.entries(headersFor(url)).flat()];
-}
-
-function checkedWindow(coalesceMs = 0): number {
-  if (coalesceMs >= 0 && coalesceMs <= COALESCE_MS_MAX) return coalesceMs;
-  throw badRequest(`coalesceMs is a number of milliseconds from 0 to ${COALESCE_MS_MAX}, not ${coalesceMs}`);
-}
-
-function checkedLimits(limits: MurmurClientOptions["limits"] = {}): ClientLimits {
-  const given = Object.entries(limits).filter((entry): entry is [string, number] => entry[1] !== undefined);
-  for (const [name, value] of given) {
-    if (!Object.hasOwn(CLIENT_LIMITS, name)) {
-      const nearest = nearestName(name, Object.keys(CLIENT_LIMITS));
-      throw badRequest(`limits: there is no ${name}${nearest === undefined ? "" : `; did you mean ${nearest}?`}`);
-    }
-    const least = AT_LEAST_ONE.has(name) ? 1 : 0;
-    if (!Number.isFinite(value) || value < least) {
-      throw badRequest(`limits.${name} is a number from ${least}, not ${value}`);
-    }
-    if (/Ms(Max|Min)?$/.test(name)) checkedTimer(`limits.${name}`, value);
-  }
-  return { ...CLIENT_LIMITS, ...Object.fromEntries(given) };
-}

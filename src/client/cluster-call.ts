@@ -9,7 +9,7 @@ import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpAnswer, HttpRequest } from "./connection/messages.js";
 import { lackOfRelease, problemSubjectOf } from "./earlier-releases.js";
 import { MurmurError, promised } from "./errors.js";
-import { begin, type Call, type CallBounds } from "./operation.js";
+import { begin, type Call, type CallBounds, isPatient } from "./operation.js";
 import { type AttemptFailure, failureOfOldNode, isTransient, parsedProblem } from "./retry.js";
 import type { ClusterFacts } from "./ring-view.js";
 import type { ClientParts } from "./shared.js";
@@ -88,11 +88,12 @@ export function writeRefusalOfOldNode({ status, body }: HttpAnswer, node: string
 }
 
 /** Learns the cluster for a call that cannot go on without it. Other calls leave that to the background. */
-export function learnNow(shared: ClientParts, { timeoutMs, signal }: CallBounds): Promise<ClusterFacts> {
+export function learnNow(shared: ClientParts, bounds: CallBounds): Promise<ClusterFacts> {
+  const { timeoutMs, signal } = bounds;
   const leftMs = countdown(shared, timeoutMs);
   return shared.learner.learn(async (path) => {
     const call = { method: "GET", path: () => path, isWrite: false } as const;
-    return (await askAny(shared, call, { timeoutMs: leftMs(), signal })).json;
+    return (await askAny(shared, call, { timeoutMs: leftMs(), signal, isPatient: isPatient(bounds) })).json;
   });
 }
 

@@ -19,6 +19,7 @@ import { batchOf } from "./batch.js";
 import type { BatchChange, BatchRead, BatchWriteResult } from "./batch-types.js";
 import { askAny, type JsonAnswer } from "./cluster-call.js";
 import { badRequest, ClosedError, MurmurError, nameCaller, OverloadedError, TimeoutError } from "./errors.js";
+import { isPatient } from "./operation.js";
 import type { Abort, AddManyOptions, AddResult, ChangeOptions, ChangeResult, Consistency } from "./options.js";
 import { type AttemptFailure, retryRuleFor } from "./retry.js";
 import type { ClientParts, Closable } from "./shared.js";
@@ -63,6 +64,8 @@ interface SendOptions {
   readonly signal?: Abort | undefined;
   /** The time for the whole call. */
   readonly timeoutMs: number;
+  /** Whether the caller has chosen this time: see `CallBounds`. */
+  readonly isPatient: boolean;
   /** The end of this time, by the clock of `ClientWorld`. */
   readonly untilMs: number;
 }
@@ -173,7 +176,7 @@ class SumRequests {
 
   private async send(sendOptions: SendOptions, sums: readonly Sum[]): Promise<void> {
     const { shared } = this;
-    const { consistency, signal, untilMs } = sendOptions;
+    const { consistency, signal, untilMs, isPatient } = sendOptions;
     const batchFor = (part: readonly Sum[]) => batchOf(shared, { writes: part.map(({ write }) => write), consistency });
     let left = sums;
     this.requests++;
@@ -187,7 +190,7 @@ class SumRequests {
       };
       const body = (timeoutMs: number, repeatedMs: number | undefined) => batch.call.body(timeoutMs, repeatedMs);
       const timeoutMs = Math.max(LEAST_MS, Math.floor(untilMs - shared.world.nowMs()));
-      await askAny(shared, { ...batch.call, body, refusalIn }, { timeoutMs, signal });
+      await askAny(shared, { ...batch.call, body, refusalIn }, { timeoutMs, signal, isPatient });
     } catch (reason) {
       const isSplit = isTooMany(reason, left.length, shared.nodeLimits.batchItems);
       if (isSplit) this.queue.unshift(new IncrementBatch(shared, sendOptions, [...left]));
@@ -256,7 +259,7 @@ export class IncrementCoalescer {
     private readonly bucket: string,
     private readonly windowMs: number,
   ) {
-    this.requests = new SumRequests({ ...shared, isBackground: true });
+    this.requests = new SumRequests({ ...shared, isBackground: true, isBegun: true });
   }
 
   /** Whether an increment with these options may be added to others. */
@@ -266,6 +269,7 @@ export class IncrementCoalescer {
 
   add(key: string, by: number, options: ChangeOptions): Promise<ChangeResult<number>> {
     return new Promise((resolve, reject) => {
+      this.shared.drain.check(this.shared);
       const window = this.windowFor(options);
       const { sumCallsMax } = this.shared.limits;
       if (this.calls >= sumCallsMax) {
@@ -286,7 +290,7 @@ export class IncrementCoalescer {
     const timeoutMs = checkedTimeout(options.timeoutMs ?? this.shared.timeoutMs);
     // Increments with and without a sort key are kept apart: one kind is wrong for the bucket, and a node refuses its
     // whole batch.
-    const name = `${consistency} ${timeoutMs} ${idempotencyKey} ${sort === undefined}`;
+    const name = `${consistency} ${options.timeoutMs} ${idempotencyKey} ${sort === undefined}`;
     const known = this.open.get(name);
     const nowMs = world.nowMs();
     const leastMs = timeoutMs * (1 - WAIT_SHARE);
@@ -297,7 +301,8 @@ export class IncrementCoalescer {
       cancel();
       if (this.open.get(name) === window) this.open.delete(name);
     };
-    const batch = new IncrementBatch(this.shared, { consistency, timeoutMs, untilMs: nowMs + timeoutMs }, [], onSealed);
+    const sending = { consistency, timeoutMs, untilMs: nowMs + timeoutMs, isPatient: isPatient(options) };
+    const batch = new IncrementBatch(this.shared, sending, [], onSealed);
     const window = { batch, idempotencyKey: idempotencyKey === true ? idempotencyKey : undefined, sums: new Map() };
     this.open.set(name, window);
     return window;
@@ -369,9 +374,8 @@ export async function addMany(
   if (signal?.aborted) throw signal.reason;
   if (sums.length === 0) return [];
   const untilMs = shared.world.nowMs() + timeoutMs;
-  await sumsByKey.whenDone(() =>
-    new SumRequests(shared).push(new IncrementBatch(shared, { consistency, signal, timeoutMs, untilMs }, [...sums])),
-  );
+  const sending = { consistency, signal, timeoutMs, untilMs, isPatient: isPatient(options) };
+  await sumsByKey.whenDone(() => new SumRequests(shared).push(new IncrementBatch(shared, sending, [...sums])));
   // Sums that were sent together share their error.
   for (const error of new Set(sums.map(({ result }) => (result?.ok === false ? result.error : undefined)))) {
     if (error !== undefined) nameCaller(error, addMany);

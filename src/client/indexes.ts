@@ -31,6 +31,12 @@ export class ClientIndex<Value> implements Index<Value> {
   }
 
   async find(options: FindOptions = {}): Promise<FoundPage<Value>> {
+    const { shared, bucket, name } = this;
+    if (!shared.isBegun) {
+      const begun = new ClientIndex<Value>({ ...shared, isBegun: true }, bucket, name);
+      return await shared.drain.follow(shared, () => begun.find(options));
+    }
+
     checkFindOptions(options);
     const { pages, next } = await pagesToFill(
       this.shared,

@@ -1,12 +1,14 @@
 /**
  * `getMany` and `entries`: reads of any number of keys, in batches that keep to the limits of the nodes.
  */
+
 import { batchOf, SMALL_BATCH_ITEMS_MAX } from "./batch.js";
 import type { BatchOptions, BatchRead, BatchReadResult } from "./batch-types.js";
 import { closable } from "./closable.js";
 import { askAny, countdown, type JsonCall, learnBuckets } from "./cluster-call.js";
 import { badRequest, MurmurError } from "./errors.js";
 import { allCells, pagesOfKeys, untilAborted } from "./listing.js";
+import { isPatient } from "./operation.js";
 import { checkOptions } from "./option-checks.js";
 import type { Abort, EntriesOptions, Entry, GetManyOptions, GetManyResult, GetResult, KeyList } from "./options.js";
 import type { PlainBucket } from "./plain-gets.js";
@@ -58,7 +60,7 @@ async function readInBatches<Value>(
   while (unread.length > 0) {
     const part = unread.splice(0, Math.min(itemsMax, shared.nodeLimits.batchItems));
     const reads = part.map((index) => addresses[index] as BatchRead);
-    const answers = await readBatch(shared, { ...settings, reads, timeoutMs: leftMs() });
+    const answers = await readBatch(shared, { ...settings, reads, timeoutMs: leftMs() }, isPatient(options));
     for (const [at, index] of part.entries()) {
       const answer = answers[at] as BatchReadResult<Value>;
       if (answer.ok) {
@@ -79,6 +81,7 @@ async function readInBatches<Value>(
 async function readBatch(
   shared: ClientParts,
   options: BatchOptions & { readonly reads: readonly BatchRead[] },
+  isPatient: boolean,
 ): Promise<readonly BatchReadResult[]> {
   const batch = batchOf(shared, options);
   let results: readonly BatchReadResult[] = [];
@@ -88,7 +91,7 @@ async function readBatch(
     return error && { ...error, retryAfterMs: undefined };
   };
   try {
-    await askAny(shared, { ...batch.call, refusalIn }, options);
+    await askAny(shared, { ...batch.call, refusalIn }, { ...options, isPatient });
     return results;
   } catch (error) {
     if (!(error instanceof MurmurError) || error.code !== "too-large") throw error;

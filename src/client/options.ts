@@ -56,6 +56,22 @@ export interface MurmurClientOptions extends LevelOptions {
   readonly headersFor?: ((url: string) => Readonly<Record<string, string>>) | undefined;
 }
 
+/** The options of `client.ready()`. */
+export interface ReadyOptions {
+  /** Milliseconds to wait at most. Default: 60000. */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the wait, which then rejects with the signal's reason. */
+  readonly signal?: Abort | undefined;
+}
+
+/** The options of `client.close()`. */
+export interface CloseOptions {
+  /** Refuse new calls, and let those under way finish first. Default: false. */
+  readonly drain?: boolean | undefined;
+  /** Milliseconds after which a drain rejects the calls that are left. Default: 8000. */
+  readonly timeoutMs?: number | undefined;
+}
+
 /** What a client has sent besides the first request of each call, or has held back, since it was made. */
 export interface ClientStats {
   /** Reads that the client sent to a further node, because the first was slow. Hedges of nodes are in `replicas`. */

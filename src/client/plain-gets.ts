@@ -58,6 +58,7 @@ export class PlainGets {
     checkKey(key);
     const level = levelOf("r", options, shared.levels);
     const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);
+    shared.drain.check(shared);
     shared.admit();
     const keyBytes = utf8(key);
     const owners = knownNodes.ownersOf(name, key, keyBytes);
@@ -71,7 +72,7 @@ export class PlainGets {
     const inSession = shared.session?.({ bucket: name, key }, false, level);
     if (inSession !== undefined && inSession.seen === undefined) return undefined;
     const queryText = (inSession === undefined ? "" : `seen=${inSession.seen}&`) + this.queryOf(level, sentTimeoutMs);
-    const plan = { level, timeoutMs, sentTimeoutMs, endpoint, startedMs: nowMs, inSession };
+    const plan = { level, timeoutMs: options.timeoutMs, sentTimeoutMs, endpoint, startedMs: nowMs, inSession };
     const get = new PlainGet(this, bucket, key, { bucket: name, key: keyBytes, queryText }, plan);
     const result = get.send();
     if (result === undefined) return undefined;
@@ -133,7 +134,7 @@ function isLate(owner: Endpoint): boolean {
 
 interface Plan extends Pick<FirstAttempt, "endpoint" | "startedMs" | "sentTimeoutMs" | "inSession"> {
   readonly level: Consistency | undefined;
-  readonly timeoutMs: number;
+  readonly timeoutMs: number | undefined;
 }
 
 /** One get, which is also its own request. */

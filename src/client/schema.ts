@@ -59,11 +59,11 @@ export class SchemaBucket extends ClientBucket {
   }
 
   override async put(key: string, value: unknown, options?: PutOptions): Promise<WriteResult> {
-    return await this.withValid(key, value, (valid) => super.put(key, valid, options));
+    return await this.asOneCall((begun) => this.withValid(key, value, (valid) => begun.put(key, valid, options)));
   }
 
   override async create(key: string, value: unknown, options?: CreateOptions): Promise<boolean> {
-    return await this.withValid(key, value, (valid) => super.create(key, valid, options));
+    return await this.asOneCall((begun) => this.withValid(key, value, (valid) => begun.create(key, valid, options)));
   }
 
   override async compareAndSet<Value>(
@@ -71,7 +71,9 @@ export class SchemaBucket extends ClientBucket {
     value: Value,
     options: CompareOptions,
   ): Promise<CompareResult<Value>> {
-    return await this.withValid(key, value, (valid) => super.compareAndSet(key, valid as Value, options));
+    return await this.asOneCall((begun) =>
+      this.withValid(key, value, (valid) => begun.compareAndSet(key, valid as Value, options)),
+    );
   }
 
   override update<Value>(

@@ -9,6 +9,7 @@ import type { CallQueue } from "./call-turns.js";
 import type { ClusterClock } from "./cluster-clock.js";
 import type { HttpAnswer } from "./connection/messages.js";
 import type { Address, Contexts } from "./contexts.js";
+import type { Drain } from "./drain.js";
 import type { Watches } from "./feed/shared-reader.js";
 import type { KeyRequest } from "./key-request.js";
 import type { ClientLimits } from "./limits.js";
@@ -65,6 +66,9 @@ export interface ClientParts extends Admission {
   readonly session?: (address: Address, isWrite: boolean, level: Consistency | undefined) => InSession;
   /** The calls are made for many callers at once, so a trace counts them to none. */
   readonly isBackground?: boolean;
+  readonly drain: Drain;
+  /** The requests belong to a call that has begun, so a client that drains still sends them. */
+  readonly isBegun?: boolean;
   readonly locks: Locks;
   readonly callQueue: CallQueue;
   readonly watches: Watches;

@@ -5,6 +5,7 @@ import { type TestContext, test } from "node:test";
 import { type Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
 import type { HttpOutcome } from "../../src/client/connection/messages.js";
 import type { Pool } from "../../src/client/connection/pool.js";
+import { Drain } from "../../src/client/drain.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
 import { NodeLimits } from "../../src/client/node-limits.js";
 import { KnownNodes } from "../../src/client/nodes.js";
@@ -80,6 +81,7 @@ class Scene {
       clock: { onRead: () => true },
       underWay: new TransientSet(),
       admit() {},
+      drain: new Drain(),
       plainGets: new PlainGets(world),
       mayHedge: true,
       levels: {},

@@ -8,10 +8,11 @@ import { trustedCa } from "./tls.js";
 import { tokenHeaders } from "./token.js";
 
 /** A client that sends requests to these nodes alone, with the command's token, authorities and cluster name. */
-export function clientOf({ urls, expected }: Pick<Cluster, "urls" | "expected">): MurmurClient {
+export function clientOf({ urls, expected }: Pick<Cluster, "urls" | "expected">, timeoutMs?: number): MurmurClient {
   const headers = new Map(urls.map((url) => [url, tokenHeaders(url)]));
   return new MurmurClient({
     nodes: urls,
+    timeoutMs,
     onlyGivenNodes: true,
     ca: urls[0]?.startsWith("https:") ? trustedCa() : undefined,
     headersFor: (url) => ({ ...headers.get(url), ...expected?.headersFor(url) }),

@@ -43,7 +43,7 @@ export class Sender {
     private readonly stop: AbortSignal,
   ) {
     this.urls = cluster.urls;
-    this.clients = [clientOf(cluster)];
+    this.clients = [clientOf(cluster, CALL_MS_MAX)];
   }
 
   /** Stores the items, and returns the refusal of each. */
@@ -80,7 +80,7 @@ export class Sender {
   private async send(writes: readonly Item[]): Promise<(readonly [Item, MurmurError])[]> {
     const db = this.clients.at(-1) as MurmurClient;
     try {
-      const results = await db.batch({ writes, consistency: this.level, timeoutMs: CALL_MS_MAX });
+      const results = await db.batch({ writes, consistency: this.level });
       return results.writes.flatMap((result, index) =>
         result.ok ? [] : [[writes[index] as Item, result.error] as const],
       );
@@ -103,7 +103,7 @@ export class Sender {
     } catch (error) {
       const others = this.urls.filter((each) => each !== url);
       if (!(error instanceof OtherCluster) || others.length === 0) throw error;
-      if (others.length < this.urls.length) this.clients.push(clientOf({ urls: others, expected }));
+      if (others.length < this.urls.length) this.clients.push(clientOf({ urls: others, expected }, CALL_MS_MAX));
       this.urls = others;
     }
   }

@@ -10,7 +10,7 @@ import { problemSubjectOf } from "../earlier-releases.js";
 import { badRequest, promised } from "../errors.js";
 import { shown } from "../json.js";
 import { queryOf } from "../listing.js";
-import { BULK_CALL, begin, type Call } from "../operation.js";
+import { BULK_CALL, begin, type Call, isPatient } from "../operation.js";
 import { missingIn } from "../problem-subjects.js";
 import { type AttemptFailure, failureOfOldNode, parsedProblem } from "../retry.js";
 import type { ClientParts } from "../shared.js";
@@ -69,7 +69,7 @@ export class AdminCall {
       begin(
         this.parts,
         { ...BULK_CALL, isWrite, subject, request, take, onFailed },
-        { timeoutMs: this.leftMs(), signal: this.options.signal },
+        { timeoutMs: this.leftMs(), signal: this.options.signal, isPatient: isPatient(this.options) },
       );
     });
   }
@@ -102,7 +102,9 @@ export class AdminCall {
   async learn(): Promise<void> {
     const { parts, options } = this;
     const timeoutMs = Math.min(this.leftMs(), parts.timeoutMs);
-    await learnNow(parts, { timeoutMs, signal: options.signal }).catch(() => parts.learner.refreshSoon());
+    await learnNow(parts, { timeoutMs, signal: options.signal, isPatient: false }).catch(() =>
+      parts.learner.refreshSoon(),
+    );
   }
 
   /** During a rolling upgrade another node may have the route already. */

@@ -31,7 +31,9 @@ export async function askForPage(
     return `/v1/buckets/${bucket}/changes?${query}&wait=${wait}ms&timeout=${timeout}ms`;
   };
   const call = { method: "GET", path, isWrite: false, isForFeed: true, waitsUntilMs } as const;
-  const { json, from } = await askAny(shared, call, { timeoutMs: timeoutMs + waitMs, signal }).catch((error) => {
+  // `throughOutages` does the waiting, and tells the reader of each failure.
+  const bounds = { timeoutMs: timeoutMs + waitMs, signal, isPatient: false };
+  const { json, from } = await askAny(shared, call, bounds).catch((error) => {
     if (!(error instanceof MurmurError) || error.code !== "not-found") throw error;
     throw errorOf({ ...error, code: "no-feed", detail: `${error.node} has no feeds: it needs release 0.3.0 or later` });
   });
@@ -56,7 +58,7 @@ const WARNING_AFTER_MS = 10_000;
 export async function throughOutages<Result>(
   { world, knownNodes }: ClientParts,
   bucket: string,
-  { signal, onError, follow }: ChangesOptions,
+  { signal, onError, follow, timeoutMs = 0 }: ChangesOptions,
   request: () => Promise<Result>,
 ): Promise<Result> {
   const startedMs = world.nowMs();
@@ -66,7 +68,7 @@ export async function throughOutages<Result>(
     } catch (error) {
       if (!(error instanceof MurmurError) || error === signal?.reason || !isTransient(error)) throw error;
       const isPatient = follow !== false && (knownNodes.isLearned || error.status !== undefined);
-      if (!isPatient && tries >= IMPATIENT_TRIES) throw error;
+      if (!isPatient && tries >= IMPATIENT_TRIES && world.nowMs() >= startedMs + timeoutMs) throw error;
       if (onError !== undefined) onError(error);
       else warnOfOutage(bucket, world.nowMs() - startedMs, error);
     }

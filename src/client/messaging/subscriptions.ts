@@ -54,6 +54,7 @@ export class Subscriptions {
       checkOptions("subscribe", options);
       if (typeof listener !== "function") throw badRequest("subscribe takes a channel, and then a function");
       const timeoutMs = checkedTimeout(options.timeoutMs ?? this.parts.timeoutMs);
+      this.parts.drain.check(this.parts);
       this.parts.admit();
       const query = queryOf(name, options.pattern === true);
       const unsubscribe = () => this.remove(query, listening);

@@ -96,7 +96,7 @@ export const COVERAGE = {
     ],
     readOnly: `
       bucket, describeBucket, listBuckets, listIndexes, stats, close, name, exists, count, elements, fields, has,
-      size, field, keys, entries, range, countCells, watch`,
+      size, field, keys, entries, range, countCells, watch, ready`,
     excused: {
       "it sends the same request as a method that is drawn": "addMany, addTo, removeFrom, deleteCells",
       [LOCKS]: "lock, lead",
