@@ -3,12 +3,14 @@
  */
 import { type Command, Option } from "commander";
 import { CONFIG, declare, NODE, type OnExit, READ_LEVEL } from "../options.js";
+import { TARGETS } from "./targets.js";
 
 export function addExportCommand(program: Command, onExit: OnExit): void {
   declare(program, "export", "write all that a bucket has, in lines that import takes back", [
     "murmur export users > users.ndjson",
     "murmur export users --output users.csv.gz --resume",
-    "murmur export users --columns _key,name,address.city --output users.csv",
+    "murmur export users --to spreadsheet --columns _key,name,address.city --output users.csv",
+    "murmur export users --to database --output users.csv",
     "murmur export users --from-backup /backup/shop --at 2026-12-20 --output users.ndjson",
   ])
     .argument("<bucket>")
@@ -24,7 +26,13 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
     )
     .option(
       "--columns <fields>",
-      "write CSV with these fields as columns; _key, _sort and _value are those of the record",
+      "write CSV with these fields as columns; _key, _sort and _value are those of the record, and '*' is all",
+    )
+    .addOption(
+      new Option(
+        "--to <reader>",
+        "write a table for this reader, by default with all fields; database is the CSV of PostgreSQL",
+      ).choices(Object.keys(TARGETS)),
     )
     .option("--resume", "continue where an earlier run with the same --output ended")
     .option("--after <next>", "for stdout: continue after the position that an earlier run has printed")

@@ -10,6 +10,7 @@ import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals, usage } fr
 import { counted, grouped, ProgressLine, say, span } from "../output/terminal.js";
 import { COLUMNS, COLUMNS_WITH_KEY64, csvLine, ndjsonLine, type Write } from "./exported.js";
 import { FieldTable } from "./field-table.js";
+import { ALL, allColumns, parseColumns } from "./fields.js";
 import { clusterSource } from "./from-cluster.js";
 import { type Output, OutputFile, Stdout } from "./output.js";
 import type { ExportSource, PageEnd } from "./source.js";
@@ -18,6 +19,7 @@ interface ExportOptions extends ClusterOptions {
   readonly output?: string;
   readonly format?: string;
   readonly columns?: string;
+  readonly to?: string;
   readonly resume?: boolean;
   readonly after?: string;
   readonly consistency?: string;
@@ -34,27 +36,46 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
   if (fromBackup === undefined && (options.at ?? options.force) !== undefined)
     throw usage("--at and --force go with --from-backup DIR");
   if (options.columns !== undefined && options.format === "ndjson") throw usage("--columns writes CSV, not ndjson");
+  if (options.to !== undefined && options.format === "ndjson") throw usage("--to writes a table, not ndjson");
+  const columns = options.columns ?? (options.to && ALL);
+  const named = columns === undefined ? undefined : parseColumns(columns);
+  if (named?.includes(ALL) && after !== undefined)
+    throw usage("--after: name the columns of the first part with --columns, because the fields may have changed");
+
   const bucket = fromBackup === undefined ? await bucketNamed(name, options) : name;
   checkBucket(bucket);
-  const source =
+  const open = async (): Promise<ExportSource> =>
     fromBackup === undefined
       ? await clusterSource(bucket, options)
       : (await import("./from-backup.js")).backupSource(bucket, fromBackup, options);
+  const all = named?.includes(ALL) ? await allColumns(await open()) : undefined;
+  const table = named && new FieldTable(named, all, options.to);
+
+  const source = await open();
   try {
-    return await exportFrom(source, bucket, options);
+    return await exportFrom(source, bucket, table, options);
   } finally {
     source.close?.();
   }
 }
 
-async function exportFrom(source: ExportSource, bucket: string, options: ExportOptions): Promise<ExitCode> {
-  const { output: path, resume = false, after, columns } = options;
-  const table = columns === undefined ? undefined : new FieldTable(columns);
+async function exportFrom(
+  source: ExportSource,
+  bucket: string,
+  table: FieldTable | undefined,
+  options: ExportOptions,
+): Promise<ExitCode> {
+  const { output: path, resume = false, after, to: reader } = options;
+  const columns = table?.all === undefined ? options.columns : JSON.stringify(table.names);
   const format = options.format ?? (/\.csv(\.gz)?$/i.test(path ?? "") ? "csv" : "ndjson");
   const output =
     path === undefined
       ? new Stdout({ after, records: 0 })
-      : new OutputFile(path, { cluster: source.cluster, bucket, format, columns, backup: source.backup }, resume);
+      : new OutputFile(
+          path,
+          { cluster: source.cluster, bucket, format, columns, reader, backup: source.backup },
+          resume,
+        );
   const run = new ExportRun(source, output, table ?? linesOf(format, bucket, source.type));
   const line = new ProgressLine(() => run.progressState(line.elapsedMs));
   const offSignals = onStopSignals(() => run.stop());
@@ -80,7 +101,7 @@ async function exportFrom(source: ExportSource, bucket: string, options: ExportO
 
 /** How records become lines, which are without their line breaks. */
 interface Lines {
-  header?(): string;
+  header?(): string | undefined;
   lineOf(write: Write): string;
 }
 

@@ -1,79 +1,100 @@
 /**
- * `murmur export --columns`: a CSV file for spreadsheets and databases, with a column for each field that is named.
+ * `murmur export --columns` and `--to`: a table for spreadsheets and databases, with a column for each field.
  */
-import { isUtf8 } from "node:buffer";
-import { compact, membersOf, tryParseJson } from "../../util/exact-json.js";
-import { usage } from "../exit.js";
-import { counted, shown } from "../output/terminal.js";
-import { csvField, isJson, type Write } from "./exported.js";
-
-/** Spreadsheets compute a cell that begins with one of these signs, also in full width. A signed number is harmless. */
-const FORMULA = /^(?![-+]\d[\d.,]*$)\s*[-+=@＝＋－＠]/;
+import { compact } from "../../util/exact-json.js";
+import { failure } from "../exit.js";
+import { inOneLine } from "../output/one-line.js";
+import { counted, shellWord, shown } from "../output/terminal.js";
+import type { Write } from "./exported.js";
+import { ALL, fieldIn, fieldsOf, isBytes } from "./fields.js";
+import { PLAIN, TARGETS, type Target } from "./targets.js";
 
 export class FieldTable {
-  private readonly names: readonly string[];
-  private readonly found = new Set<string>();
+  readonly names: readonly string[];
+  private readonly target: Target;
+  /** The columns in which this run has found anything, a text, and JSON that is neither a text nor null. */
+  private readonly found = { any: new Set<string>(), text: new Set<string>(), json: new Set<string>() };
   private formulas = 0;
+  private byteValues = 0;
 
-  constructor(columns: string) {
-    this.names = columns.split(",").map((name) => name.trim());
-    if (this.names.includes("")) throw usage("--columns: expected names of fields, such as _key,name,address.city");
+  /** `all` has the columns that `*` stands for, if it is among the named ones. */
+  constructor(
+    private readonly named: readonly string[],
+    readonly all: ReadonlySet<string> | undefined,
+    private readonly to: string | undefined,
+  ) {
+    const others = [...(all ?? [])].filter((name) => name === ALL || !named.includes(name));
+    this.names = named.flatMap((name) => (name === ALL ? others : name));
+    this.target = TARGETS[to ?? ""] ?? PLAIN;
   }
 
-  header(): string {
-    return this.names.map((name) => this.textCell(name)).join(",");
+  header(): string | undefined {
+    const { hasHeader, byteOrderMark = "", delimiter } = this.target;
+    return hasHeader ? byteOrderMark + this.names.map((name) => this.textCell(name)).join(delimiter) : undefined;
   }
 
-  lineOf({ key, key64, sort, content }: Write): string {
-    const value = valueJson(content);
-    const members = membersIn(value);
-    members.set("_key", JSON.stringify(key64 === undefined ? key : `base64url:${key64}`)).set("_value", value);
-    if (sort !== undefined) members.set("_sort", JSON.stringify(sort));
+  lineOf(write: Write): string {
+    const { members, columns } = fieldsOf(write);
+    const added = this.all && columns.find((name) => !this.all?.has(name));
+    if (added !== undefined)
+      throw failure(
+        `the field ${shown(added)} is new since the export began; start again, or name fields with --columns`,
+      );
+
     const cells = this.names.map((name) => {
-      const json = fieldIn(members, name);
-      if (json !== undefined) this.found.add(name);
-      if (json === undefined || json === "null") return "";
-      return json.startsWith('"') ? this.textCell(JSON.parse(json)) : csvField(compact(json));
+      const json = this.named.includes(name) ? fieldIn(members, name) : members.get(name);
+      if (json !== undefined) this.found.any.add(name);
+      if (json === undefined || json === "null") return this.target.nullCell;
+      const isText = json.startsWith('"');
+      this.found[isText ? "text" : "json"].add(name);
+      if (name === "_value" && isBytes(write.content)) return this.bytesCell(JSON.parse(json));
+      if (isText) return this.textCell(JSON.parse(json));
+      return /^[{[]/.test(json) ? this.textCell(compact(json)) : json;
     });
-    return cells.join(",");
+    return cells.join(this.target.delimiter);
   }
 
   /** What the user should know about the lines that this run has written. */
   notices(): string[] {
-    const absent = this.names.filter((name) => !this.found.has(name)).map(shown);
+    const absent = this.named.filter((name) => name !== ALL && !this.found.any.has(name)).map(shown);
     const formulas = `${counted(this.formulas, "cell")} got a ' in front, so that no spreadsheet finds a formula there`;
     return [
       ...(absent.length > 0 ? [`--columns: no record of this run has ${absent.join(" or ")}`] : []),
-      ...(this.formulas > 0 ? [formulas] : []),
+      ...(this.formulas > 0 ? [`${formulas}; --to database writes texts as they are`] : []),
+      ...(this.byteValues > 0 ? [`_value has bytes as base64 in ${counted(this.byteValues, "row")}`] : []),
+      ...(this.to === undefined ? [] : this.importNotices(this.to)),
     ];
   }
 
+  /** A table has no types, so only the options of an import can bring them back. */
+  private importNotices(from: string): string[] {
+    const { names, found } = this;
+    const typed = names.filter((name) => found.json.has(name) && !found.text.has(name));
+    const mixed = names.filter((name) => found.json.has(name) && found.text.has(name));
+    const fields = names.filter((name) => name !== "_key" && name !== "_sort");
+
+    const words = ["--from", from];
+    if (!this.target.hasHeader) words.push("--columns", names.join());
+    if (names.includes("_key")) words.push("--key", "_key");
+    if (found.any.has("_sort")) words.push("--sort", "_sort");
+    if (fields.includes("_value")) words.push("--value", "_value");
+    else if (fields.some((name) => name.includes(".") && !this.all?.has(name))) words.push("--nest");
+    if (typed.length > 0) words.push("--types", typed.map((name) => `${name}:json`).join());
+    return [
+      inOneLine(`an import reads this table with ${words.map((word) => shellWord(word)).join(" ")}`),
+      ...mixed.map((name) => `the column ${shown(name)} has texts and other values, which all come back as texts`),
+    ];
+  }
+
+  /** Base64 may begin with a plus, but can call no function. So it is guarded only if a spreadsheet is named. */
+  private bytesCell(base64: string): string {
+    this.byteValues++;
+    return this.to === undefined ? base64 : this.textCell(base64);
+  }
+
   private textCell(text: string): string {
-    if (!FORMULA.test(text)) return csvField(text);
-    this.formulas++;
-    return csvField(`'${text}`);
+    const guarded = this.target.guarded?.(text) ?? text;
+    if (guarded !== text) this.formulas++;
+    return this.target.cellOf(guarded);
   }
-}
-
-/** A counter or a set is what its change adds. A value that is not JSON becomes a text, if need be in base64. */
-function valueJson(content: Write["content"]): string {
-  if ("op" in content) {
-    const added = membersOf(content.op).get("add");
-    if (added !== undefined) return added;
-    throw usage("--columns cannot write the fields of maps; leave it out, and the export has each map as JSON");
-  }
-  const { value, contentType } = content;
-  const text = value.toString(isUtf8(value) ? "utf8" : "base64");
-  return isJson(contentType) && tryParseJson(text) !== undefined ? text.trim() : JSON.stringify(text);
-}
-
-function membersIn(json = ""): Map<string, string> {
-  return /^[{[]/.test(json) ? membersOf(json) : new Map();
-}
-
-/** `name` is the name of a member, or else a path such as `a.b`. */
-function fieldIn(members: ReadonlyMap<string, string>, name: string): string | undefined {
-  const dot = name.indexOf(".");
-  if (dot < 0 || members.has(name)) return members.get(name);
-  return fieldIn(membersIn(members.get(name.slice(0, dot))), name.slice(dot + 1));
 }

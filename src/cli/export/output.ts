@@ -26,6 +26,8 @@ export interface ExportIdentity {
   readonly bucket: string;
   readonly format: string;
   readonly columns?: string | undefined;
+  /** The value of `--to`. */
+  readonly reader?: string | undefined;
   /** The times of the nodes' backups, or undefined if the running cluster is read. */
   readonly backup?: string | undefined;
 }

@@ -9,7 +9,7 @@ import { nearestName } from "../../util/text.js";
 import { usage } from "../exit.js";
 import { InvalidRecord } from "../export/exported.js";
 import { shellWord, shown } from "../output/terminal.js";
-import { type DecimalMark, isBeyondDouble, looksLikeId, type Reading, readingsOf } from "./numbers.js";
+import { type DecimalMark, integerIn, isBeyondDouble, looksLikeId, type Reading, readingsOf } from "./numbers.js";
 
 const TYPES = ["number", "int", "boolean", "json", "text"] as const;
 export type ColumnType = (typeof TYPES)[number];
@@ -137,7 +137,8 @@ export class Column {
   }
 
   /** The JSON of a cell. Throws InvalidRecord if the cell is not of the column's type. */
-  jsonOf(cell: string): string {
+  jsonOf(cell: string | null): string {
+    if (cell === null) return "null";
     const { type } = this;
     const text = cell.trim();
     if (this.nulls.includes(text)) return "null";
@@ -156,8 +157,8 @@ export class Column {
 
   /** Programs write 4.0 for 4 in a column that also has empty cells. */
   private integerOf(text: string): string {
-    const whole = /^(-?\d+)(\.0+)?$/.exec(this.numberOf(text))?.[1];
-    if (whole !== undefined && !isBeyondDouble(whole)) return whole;
+    const whole = integerIn(this.numberOf(text));
+    if (whole !== undefined) return whole;
     throw this.misfit(text, "a whole number such as 1234");
   }
 

@@ -9,12 +9,23 @@
 import { isUtf8 } from "node:buffer";
 import { type CsvError, type Options, parse } from "csv-parse/sync";
 import { LIMITS } from "../../core/config/limits.js";
+import { parserInput } from "./dialect-cells.js";
+import { type Dialect, isDump } from "./dialects.js";
 import type { Chunks } from "./source.js";
+
+export interface CsvFormat {
+  readonly delimiter: string;
+  /** The file is written as `id, name, city`: the spaces are no part of the values. */
+  readonly isSpaced?: boolean;
+  readonly dialect?: Dialect | undefined;
+}
 
 export interface Row {
   /** The line in which the row begins, counted from 1. */
   readonly line: number;
   readonly fields: readonly string[];
+  /** The fields, but null where the dialect has written null. Such a field is empty. */
+  readonly cells: readonly (string | null)[];
   /** The bytes of the row in the file, without the line end. */
   readonly raw: Buffer;
   /** Why the fields of the row cannot be used. */
@@ -22,7 +33,7 @@ export interface Row {
 }
 
 interface ParsedRow {
-  readonly fields: readonly string[];
+  readonly fields: Row["cells"];
   /** Where the next row begins. */
   readonly end: number;
 }
@@ -33,21 +44,17 @@ const RECORD_BYTES_MAX = 2 * LIMITS.valueBytesMax.most;
 const NEWLINE = 10;
 const RETURN = 13;
 
-/** Yields the rows that are not empty. With `isSpaced`, spaces after a delimiter do not belong to the value. */
-export async function* csvRows(
-  chunks: Chunks,
-  { delimiter, isSpaced }: { readonly delimiter: string; readonly isSpaced: boolean },
-  width: number,
-): AsyncGenerator<Row> {
-  const reader = new CsvReader(delimiter, width, isSpaced);
+/** Yields the rows that are not empty. */
+export async function* csvRows(chunks: Chunks, format: CsvFormat, width: number): AsyncGenerator<Row> {
+  const reader = new CsvReader(format, width);
   for await (const chunk of chunks) yield* reader.take(chunk, false);
   yield* reader.take(Buffer.alloc(0), true);
 }
 
 /** The first rows of a text. The last one may be cut. */
-export function firstRows(text: Buffer, delimiter: string, count: number): Row[] {
+export function firstRows(text: Buffer, format: CsvFormat, count: number): Row[] {
   const rows: Row[] = [];
-  for (const row of new CsvReader(delimiter).take(text, true)) {
+  for (const row of new CsvReader(format).take(text, true)) {
     rows.push(row);
     if (rows.length === count) break;
   }
@@ -62,10 +69,9 @@ class CsvReader {
   private doubtfulUntil = 0;
 
   constructor(
-    private readonly delimiter: string,
+    private readonly format: CsvFormat,
     /** The number of columns, once it is known. */
     private readonly width?: number,
-    private readonly isSpaced = false,
   ) {}
 
   *take(chunk: Buffer, isEnd: boolean): Generator<Row> {
@@ -111,7 +117,7 @@ class CsvReader {
     // Two common mistakes: a space beside a quote, as in `1, "Doe, Jane"`, and a quote inside a text, as in `5" pipe`.
     const attempts: Options[] = [{ ltrim: true, rtrim: true }];
     if (error.code === OPENING_QUOTE) attempts.push({ relax_quotes: true });
-    for (const options of isOpen ? [] : attempts) {
+    for (const options of isOpen || isDump(this.format.dialect) ? [] : attempts) {
       const [row] = this.parse(window, { ...options, to: 1 }).rows;
       if (row === undefined || (this.width !== undefined && row.fields.length !== this.width)) continue;
       if (row.end === window.length && !isLast) return undefined;
@@ -124,13 +130,17 @@ class CsvReader {
     return { rows: [...this.rowOf(window.subarray(0, bytes), [trouble], trouble)], bytes };
   }
 
-  private *rowOf(bytes: Buffer, fields: readonly string[], trouble?: string): Generator<Row> {
+  private *rowOf(bytes: Buffer, cells: Row["cells"], trouble?: string): Generator<Row> {
     const [start, end] = trimmedLines(bytes);
     const line = this.line + breaksIn(bytes.subarray(0, start));
-    this.line += breaksIn(bytes);
-    if (fields.every((field) => field.trim() === "")) return;
+    const { dialect } = this.format;
+    this.line += breaksIn(bytes, dialect?.hasBareReturns);
+
+    const fields = cells.map((cell) => cell ?? "");
+    const isBlank = (field: string): boolean => (dialect === undefined ? field.trim() : field) === "";
+    if (isDump(dialect) ? start === end : fields.every(isBlank)) return;
     const raw = bytes.subarray(start, end);
-    yield { line, fields, raw, trouble: trouble ?? this.troubleOf(raw, fields, line) };
+    yield { line, fields, cells, raw, trouble: trouble ?? this.troubleOf(raw, fields, line) };
   }
 
   private troubleOf(raw: Buffer, fields: readonly string[], line: number): string | undefined {
@@ -141,13 +151,16 @@ class CsvReader {
 
   private parse(text: Buffer, options: Options): { readonly rows: ParsedRow[]; readonly error?: CsvError } {
     const rows: ParsedRow[] = [];
+    const { delimiter, isSpaced = false, dialect } = this.format;
+    const [input, ofDialect] = dialect === undefined ? [text, {}] : parserInput(text, delimiter, dialect);
     try {
-      parse(text, {
-        delimiter: this.delimiter,
+      parse(input, {
+        delimiter,
         record_delimiter: ["\r\n", "\n", "\r"],
         relax_column_count: true,
         skip_empty_lines: true,
-        ltrim: this.isSpaced,
+        ltrim: isSpaced,
+        ...ofDialect,
         ...options,
         on_record: (fields: string[], { bytes }) => {
           rows.push({ fields, end: bytes });
@@ -170,10 +183,10 @@ function endOfLine(bytes: Buffer): number {
 }
 
 /** How many lines end in these bytes. */
-function breaksIn(bytes: Buffer): number {
+function breaksIn(bytes: Buffer, hasBareReturns = false): number {
   let count = 0;
   for (let at = 0; at < bytes.length; at++) {
-    if (bytes[at] === NEWLINE || (bytes[at] === RETURN && bytes[at + 1] !== NEWLINE)) count++;
+    if (bytes[at] === NEWLINE || (bytes[at] === RETURN && bytes[at + 1] !== NEWLINE && !hasBareReturns)) count++;
   }
   return count;
 }

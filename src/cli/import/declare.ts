@@ -3,6 +3,7 @@
  */
 import { type Command, Option } from "commander";
 import { declare, type OnExit, WRITE_LEVEL, withClusterOptions } from "../options.js";
+import { DIALECTS } from "./dialects.js";
 
 const repeated = (word: string, before: readonly string[] | undefined): string[] => [...(before ?? []), word];
 
@@ -18,7 +19,7 @@ const TABLE = () =>
     "in place of --bucket: a table of DynamoDB's API; the file may be the folder of DynamoDB's export",
   ).conflicts([
     ...["bucket", "key", "keySeparator", "value", "sort", "encoding", "columns", "headerLine", "types", "decimal"],
-    ...["null", "skip", "nest", "ttl", "consistency", "resume", "state"],
+    ...["from", "null", "skip", "nest", "ttl", "consistency", "resume", "state"],
   ]);
 
 export function addImportCommand(program: Command, onExit: OnExit): void {
@@ -30,6 +31,7 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
       "murmur import cities.ndjson --bucket cities --key cityId",
       "murmur import towns.csv --bucket towns --key country --key code --rejected bad.ndjson",
       "murmur import products.csv --bucket products --key sku --types price:number,stock:number",
+      "murmur import users.tsv --bucket users --key id --from postgres --columns id,name,city",
       "murmur import visits.csv --bucket visits --key page --value count --resume",
       "murmur export users | murmur import - --bucket users --config other.yaml",
       "murmur import AWSDynamoDB/01700000000000-1a2b3c4d --table Orders",
@@ -42,6 +44,11 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     .option("--key-separator <text>", "what stands between the fields of a key", ":")
     .option("--value <field>", "the field that is the value (default: the whole record)")
     .option("--sort <field>", "in a row bucket: the field that is the sort key")
+    .addOption(
+      new Option("--from <writer>", "what wrote the file, whose escapes and nulls are then read").choices(
+        Object.keys(DIALECTS),
+      ),
+    )
     .option("--encoding <name>", "the encoding of a text that is not UTF-8, such as windows-1252")
     .option("--columns <names>", "names of the columns of a CSV file, in place of its own: id,name,city")
     .option("--header-line <number>", "the line of a CSV file that names the columns; 0: there is none")
@@ -52,7 +59,7 @@ export function addImportCommand(program: Command, onExit: OnExit): void {
     )
     .option("--decimal <mark>", "with --types: the decimal mark of the file, . or , (needed where 1,234 is ambiguous)")
     .option("--null <text>", "a cell of a CSV file with this text, such as NULL, is null; may be repeated", repeated)
-    .option("--skip <column>", "do not store this column of a CSV file; may be repeated", repeated)
+    .option("--skip <columns>", "do not store these columns of a CSV file: notes,fax; may be repeated", repeated)
     .option("--nest", "store the column a.b of a CSV file as the field b of the object a")
     .option("--ttl <duration>", "all values expire after this time, such as 30d, or never with none")
     .option("--rejected <file>", "write the records that were not stored to this file, with the reasons")

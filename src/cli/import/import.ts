@@ -24,10 +24,11 @@ import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../ex
 import { msUntil } from "../expiry.js";
 import type { Write } from "../export/exported.js";
 import { inOneLine } from "../output/one-line.js";
-import { counted, grouped, ProgressLine, print, printJson, say, shown, span } from "../output/terminal.js";
+import { counted, grouped, ProgressLine, print, printJson, say, shown } from "../output/terminal.js";
 import { type Batch, type BatchPlan, batchesOf, idOf, type Rejected } from "./batches.js";
 import { parseTypes } from "./column-types.js";
 import { refuseIfDropped } from "./dropped-bucket.js";
+import { Forecast } from "./forecast.js";
 import { checkedForOldNodes, neverExpires } from "./lasting-values.js";
 import {
   type Checkpoint,
@@ -43,7 +44,7 @@ import { CHANGED, type ImportRecord, type RecordOptions, recordsOf } from "./rec
 import { RejectedFile } from "./rejected-file.js";
 import { SeenKeys } from "./replaced.js";
 import { type Item, Sender } from "./sender.js";
-import { canBeReadTwice, checkFile, openSource, type Source, STDIN } from "./source.js";
+import { canBeReadTwice, checkFile, openSource, STDIN } from "./source.js";
 import { surveyColumns } from "./survey.js";
 import { sortedBatchesOf, windowFor } from "./windows.js";
 
@@ -83,8 +84,6 @@ class ImportRun {
   private failures = 0;
   /** A write was sent with an idempotency key, so a later run needs the name of this import. */
   hasSentIdempotencyKey = false;
-  /** How many records have been read from the file, with those of earlier runs. */
-  recordsRead = 0;
 
   constructor(
     private readonly plan: ImportPlan,
@@ -138,7 +137,6 @@ class ImportRun {
 
   private async *recordsFrom(place: number, records: AsyncIterable<ImportRecord>): AsyncGenerator<ImportRecord> {
     for await (const record of records) {
-      this.recordsRead++;
       if ("write" in record) this.seen?.add(idOf(record.write), record.place);
       if (record.place >= place) yield record;
     }
@@ -220,6 +218,7 @@ interface ImportOptions extends ClusterOptions {
   readonly keySeparator: string;
   readonly sort?: string;
   readonly value?: string;
+  readonly from?: string;
   readonly encoding?: string;
   readonly columns?: string;
   readonly headerLine?: string;
@@ -261,8 +260,8 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     throw usage(`--ttl: the bucket is of type ${reading.type}, and counters, sets and maps do not expire`);
   const { indexes = [], ttlMs } = bucketSettingsIn(status, options.bucket);
   const reopen = canBeReadTwice(file) ? () => openSource(file, options.encoding) : undefined;
-  const { rowJson, notices } = await surveyColumns(source, reading, { ...options, types, indexes, reopen });
-  const { form, unit, records: read } = recordsOf(source, { ...reading, rowJson });
+  const { rowJson, notices, suspicions } = await surveyColumns(source, reading, { ...options, types, indexes, reopen });
+  const { form, unit, records: read } = recordsOf(source, { ...reading, rowJson, suspicions });
   const hasTtl = ttlMs !== undefined;
   const readAgain = reopen && (async () => recordsOf(await reopen(), { ...reading, rowJson }).records);
   const keepsExpiry = hasTtl && options.ttl === undefined;
@@ -287,12 +286,21 @@ export async function importFile(file: string, options: ImportOptions): Promise<
     name: found?.name ?? `import-${randomBytes(NAME_BYTES).toString("hex")}`,
   };
   const level = options.consistency ?? atLeastQuorum(status, options.bucket, ["write"]);
-  return runImport({ plan, source, records, identity, statePath, found, cluster, level, options });
+
+  const forecast = new Forecast(unit, found ?? START);
+  const measuring = new AbortController();
+  if (reopen !== undefined) void forecast.measure(reopen, measuring.signal);
+  try {
+    return await runImport({ plan, forecast, records, identity, statePath, found, cluster, level, options });
+  } finally {
+    measuring.abort();
+    for (const notice of suspicions?.notices() ?? []) say(notice);
+  }
 }
 
 interface Preparation {
   readonly plan: ImportPlan;
-  readonly source: Source;
+  readonly forecast: Forecast;
   readonly records: AsyncIterable<ImportRecord>;
   readonly identity: ImportIdentity;
   readonly statePath: string | undefined;
@@ -303,7 +311,7 @@ interface Preparation {
 }
 
 async function runImport(preparation: Preparation): Promise<ExitCode> {
-  const { plan, source, records, identity, statePath, found, cluster, level, options } = preparation;
+  const { plan, forecast, records, identity, statePath, found, cluster, level, options } = preparation;
   const begin = found ?? START;
   const stopping = new AbortController();
   // Each batch that waits has a listener on the signal.
@@ -322,11 +330,11 @@ async function runImport(preparation: Preparation): Promise<ExitCode> {
     rejectedFile?.add(rejected);
     showFailure(line, ++complaints, `${plan.where}${rejected.place}: ${inOneLine(rejected.reason)}`, rejectedFile);
   });
-  const line = new ProgressLine(() => progressState(identity.fileBytes, source, begin, run, line.elapsedMs));
+  const line: ProgressLine = new ProgressLine(() => forecast.stateAt(run.settled.counts, line.elapsedMs));
   const saving = setInterval(save, CHECKPOINT_EVERY_MS);
   const offSignals = onStopSignals(() => run.stop());
   try {
-    await run.finish(records);
+    await run.finish(forecast.counting(records));
   } finally {
     clearInterval(saving);
     line.end();
@@ -366,23 +374,6 @@ function progressOf({ settled: { place, records, failed } }: ImportRun): Progres
 function typeOf(status: ClusterStatus, bucket: string): Pick<RecordOptions, "type" | "hasCells"> {
   const { type, cells } = bucketSettingsIn(status, bucket);
   return type === "row" ? { type: cells ?? "register", hasCells: true } : { type, hasCells: false };
-}
-
-/** The text of the progress line. The rate is that of this run only. */
-function progressState(
-  bytes: number,
-  source: Source,
-  begin: Progress,
-  { settled: { stored: records, failed }, recordsRead }: ImportRun,
-  elapsedMs: number,
-) {
-  const perSecond = ((records - begin.records) / elapsedMs) * 1000;
-  // The file is read up to two windows ahead of what is stored.
-  const doneOfRead = Math.min(1, (records + failed) / Math.max(1, recordsRead));
-  const share = bytes === 0 ? undefined : (source.bytesRead() / bytes) * doneOfRead;
-  const left = share === undefined || share === 0 ? "" : `, ${span((elapsedMs * (1 - share)) / share)} left`;
-  const failures = failed > 0 ? `, ${grouped(failed)} failed` : "";
-  return { share, text: `${grouped(records)} records, ${grouped(perSecond)}/s${left}${failures}` };
 }
 
 /** Prints the result. `records` and `failed` count all runs of this import; the rate is that of this run. */
@@ -431,6 +422,7 @@ function recordOptions(options: ImportOptions, status: ClusterStatus): RecordOpt
     key,
     separator,
     nulls: options.null,
+    from: options.from,
     sort,
     value,
     columns: columns?.split(",").map((name) => name.trim()),
@@ -443,7 +435,7 @@ function identityOf(file: string, options: ImportOptions): Omit<ImportIdentity, 
   const { size, mtimeMs } = checkFile(file);
   const { keySeparator, sort, value, columns, headerLine, encoding, types, decimal } = options;
   // Without the later options the shape is that of earlier releases, whose checkpoints stay valid.
-  const later = [options.null, options.skip, options.nest, options.ttl];
+  const later = [options.null, options.skip, options.nest, options.ttl, ...(options.from ? [options.from] : [])];
   const typing = [...(types === undefined ? [] : [types, decimal]), ...(later.some(Boolean) ? later : [])];
   return {
     bucket: options.bucket,

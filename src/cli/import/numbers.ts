@@ -43,6 +43,15 @@ export function isBeyondDouble(json: string): boolean {
   return !Number.isFinite(value) || (value === 0 && /^[^eE]*[1-9]/.test(json));
 }
 
+/** The digits of a JSON number that is a safe integer, such as 4.0 or 1.2E+03. */
+export function integerIn(json: string): string | undefined {
+  const [mantissa = "", exponent = "0"] = json.split(/e/i);
+  const [whole = "", fraction = ""] = mantissa.split(".");
+  // The digits decide, because a double would round a long fraction away.
+  const behindPoint = `${whole}${fraction}`.slice(Math.max(0, whole.length + Number(exponent)));
+  return Number.isSafeInteger(Number(json)) && !/[1-9]/.test(behindPoint) ? String(Number(json)) : undefined;
+}
+
 /** Whether digits rather name something: a postal code (01234), a long id, a phone number, or a hash (12e345). */
 export function looksLikeId(text: string): boolean {
   return /^(0\d+|-?\d{16,}|\+[\d ]{7,}|\d+[eE]\d+)$/.test(text);

@@ -65,6 +65,11 @@ export class ImportProgress implements Progress {
     return this.records + this.window.stored;
   }
 
+  /** The stored and the failed records, with those of the present window. */
+  get counts(): Pick<Progress, "records" | "failed"> {
+    return { records: this.stored, failed: this.failed + this.window.rejected.length };
+  }
+
   /** How many records were sent from the first batch without a result on. */
   get ahead(): number {
     return this.sent.reduce((sum, { batch }) => sum + batch.records, 0);
@@ -146,7 +151,7 @@ const MISMATCHES: Readonly<Record<keyof ImportIdentity, string>> = {
   bucket: "it is for another bucket",
   keyField: "it has another --key",
   shape:
-    "it has another --key-separator, --sort, --value, --columns, --header-line, --encoding, --types, --decimal, --null, --skip, --nest or --ttl",
+    "it has another --from, --key-separator, --sort, --value, --columns, --header-line, --encoding, --types, --decimal, --null, --skip, --nest or --ttl",
   fileBytes: "the file has changed since then",
   fileChangedMs: "the file has changed since then",
 };

@@ -21,9 +21,11 @@ import {
 } from "../export/exported.js";
 import { shellWord, shown } from "../output/terminal.js";
 import { csvRows, type Row } from "./csv.js";
+import { dialectOf, isDump } from "./dialects.js";
 import { jsonFormOf, jsonTexts } from "./json.js";
 import type { RowJson } from "./row-json.js";
 import type { Source } from "./source.js";
+import type { Suspicions } from "./suspicions.js";
 import { delimiterName, type Table, type TableOptions, tableOf } from "./table.js";
 
 export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLine"> {
@@ -41,6 +43,10 @@ export interface RecordOptions extends Pick<TableOptions, "columns" | "headerLin
   readonly rowJson?: RowJson | undefined;
   /** The texts that stand for null in a CSV file. */
   readonly nulls?: readonly string[] | undefined;
+  /** The name of the dialect of a CSV file. */
+  readonly from?: string | undefined;
+  /** Sees each row of a CSV file. */
+  readonly suspicions?: Suspicions | undefined;
 }
 
 export type ImportRecord = {
@@ -60,7 +66,7 @@ export interface Records {
 }
 
 export function recordsOf(source: Source, options: RecordOptions): Records {
-  const found = isJson(source) ? jsonRecords(source, options) : csvRecords(source, options);
+  const found = isJson(source, options.from) ? jsonRecords(source, options) : csvRecords(source, options);
   return /^utf/i.test(source.encoding) ? found : { ...found, records: fullyDecoded(found.records, source) };
 }
 
@@ -72,16 +78,16 @@ async function* fullyDecoded(records: Records["records"], { encoding }: Source):
   }
 }
 
-export function isJson({ name, head }: Source): boolean {
+export function isJson({ name, head }: Source, from?: string): boolean {
   const file = name.toLowerCase().replace(/\.gz$/, "");
   if (/\.(csv|tsv|tab)$/.test(file)) return false;
-  return /\.(nd|geo)?jsonl?$/.test(file) || /^\s*[{[]/.test(head.toString("latin1"));
+  return /\.(nd|geo)?jsonl?$/.test(file) || (from === undefined && /^\s*[{[]/.test(head.toString("latin1")));
 }
 
 export function csvTable(source: Source, options: RecordOptions): Table {
   const { key, sort, value, columns, headerLine } = options;
   const needed = [...key, ...[sort, value].filter((name) => name !== undefined)];
-  const table = tableOf(source, { needed, columns, headerLine });
+  const table = tableOf(source, { needed, columns, headerLine, dialect: dialectOf(options.from, options.nulls) });
   if (table.isExport && (sort ?? value) !== undefined) throw usage(NOT_FOR_EXPORTS);
   return table;
 }
@@ -89,7 +95,9 @@ export function csvTable(source: Source, options: RecordOptions): Table {
 function csvRecords(source: Source, options: RecordOptions): Records {
   const table = csvTable(source, options);
   const header = table.headerLine === 0 ? "no header row" : `header in line ${table.headerLine}`;
-  const form = table.isExport ? "an export of murmur" : `CSV with ${delimiterName(table.delimiter)}, ${header}`;
+  const form = table.isExport
+    ? "an export of murmur"
+    : `${options.from ?? "CSV"} with ${delimiterName(table.delimiter)}, ${header}`;
   return { form: `${form}, ${source.encoding}`, unit: "line", records: csvWrites(source, table, options) };
 }
 
@@ -103,8 +111,8 @@ export function columnNames({ columns }: Table): string[] {
 export async function* dataRows(chunks: Source["chunks"], table: Table): AsyncGenerator<Row> {
   const { columns, headerLine } = table;
   for await (const row of csvRows(chunks, table, columns.length)) {
-    if (row.line <= headerLine || isNoRow(row.raw.toString("latin1", 0, 8))) continue;
-    const trouble = row.trouble ?? widthTrouble(row, columns.length);
+    if (row.line <= headerLine || isNoRow(row.raw.toString("latin1", 0, 8), table)) continue;
+    const trouble = row.trouble ?? widthTrouble(row, table);
     yield trouble === undefined ? row : { ...row, trouble };
   }
 }
@@ -112,12 +120,19 @@ export async function* dataRows(chunks: Source["chunks"], table: Table): AsyncGe
 async function* csvWrites(source: Source, table: Table, options: RecordOptions): AsyncGenerator<ImportRecord> {
   const { columns } = table;
   const namesOf = columnNames(table);
-  for await (const { line: place, raw, fields, trouble } of dataRows(source.chunks, table)) {
+  const missingCell = table.dialect?.nulls.includes("") ? null : "";
+  for await (const row of dataRows(source.chunks, table)) {
+    options.suspicions?.see(row);
+    options.suspicions?.refuseEscapes();
+
+    const { line: place, raw, fields, cells, trouble } = row;
     if (trouble !== undefined) yield { place, raw, trouble };
     else if (table.isExport) yield* recordsFrom(place, raw, options, () => [writeOfRow(fields, columns)]);
     else {
       const isThere = (index: number) => columns[index] !== undefined || (fields[index] ?? "") !== "";
-      const entries = namesOf.map((name, index) => [name, fields[index] ?? ""] as const);
+      const entries = namesOf.map(
+        (name, index) => [name, cells[index] === undefined ? missingCell : cells[index]] as const,
+      );
       const record = Object.fromEntries(entries.filter((_, index) => isThere(index)));
       yield* recordsFrom(place, raw, options, () => [writeOfCells(record, options)]);
     }
@@ -125,27 +140,30 @@ async function* csvWrites(source: Source, table: Table, options: RecordOptions):
 }
 
 /** The key is made of the cells as they are written, so that the types of the columns do not change it. */
-function writeOfCells(cells: Record<string, string>, options: RecordOptions): Write {
-  const { rowJson, nulls, key, sort = [] } = options;
+function writeOfCells(cells: Record<string, string | null>, options: RecordOptions): Write {
+  const { rowJson, nulls, from, key, sort = [] } = options;
   const written = { record: cells, text: JSON.stringify(cells) };
   if (rowJson === undefined) return writeOf(written, options);
-  const absent = nulls && key.concat(sort).find((name) => nulls.includes(cells[name]?.trim() ?? ""));
+  const isNull = (cell: string | null = "") => cell === null || (from === undefined && nulls?.includes(cell.trim()));
+  const absent = key.concat(sort).find((name) => isNull(cells[name]));
   if (absent !== undefined) throw new InvalidRecord(`column ${shown(absent)}: a key cannot be null`);
   const text = rowJson(cells);
   return writeOf(written, options, { record: JSON.parse(text), text });
 }
 
 /** Lines that are no records: `sep=;`, which Excel writes first, and the fence around a table copied from a chat. */
-function isNoRow(start: string): boolean {
+function isNoRow(start: string, { dialect }: Table): boolean {
+  // PostgreSQL may end its rows with this line.
+  if (isDump(dialect)) return start === "\\." && dialect?.hasQuotes === false;
   return /^(sep=.|```)\s*$/i.test(start);
 }
 
 /**
  * Refuses a row with more filled cells than columns. Spreadsheets leave out empty cells at the end of a row, or add
- * some.
+ * some. A database does neither.
  */
-function widthTrouble({ fields }: Row, width: number): string | undefined {
-  if (fields.slice(width).every((field) => field === "")) return undefined;
+function widthTrouble({ fields }: Row, { columns: { length: width }, dialect }: Table): string | undefined {
+  if (isDump(dialect) ? fields.length === width : fields.slice(width).every((field) => field === "")) return undefined;
   return `expected ${width} fields, found ${fields.length}`;
 }
 

@@ -6,15 +6,15 @@ import { shellWord, shown } from "../output/terminal.js";
 import type { Column } from "./column-types.js";
 
 /** Makes the JSON of a row from its cells by their columns' names. Throws InvalidRecord. */
-export type RowJson = (cells: Readonly<Record<string, string>>) => string;
+export type RowJson = (cells: Readonly<Record<string, string | null>>) => string;
 
 /** The members of an object: the JSON of each, or the members of an inner object. */
 type Members = Map<string, string | Members>;
 
-/** The names that lead to the field of a column. In a name such as `No.` the dot joins nothing. */
+/** The names that lead to the field of a column. In a name such as `No.` or `Avg. price` the dot joins nothing. */
 export function nestedPath(name: string): string[] {
   const path = name.split(".");
-  return path.includes("") ? [name] : path;
+  return path.some((step) => step === "" || step !== step.trim()) ? [name] : path;
 }
 
 export function rowJsonOf(columns: readonly Column[], isNested: boolean): RowJson {
@@ -37,7 +37,7 @@ export function rowJsonOf(columns: readonly Column[], isNested: boolean): RowJso
         .reduce(innerOf, members)
         .set(field.path.at(-1) as string, field.column.jsonOf(cell));
     }
-    return jsonOf(members);
+    return objectOf(members);
   };
 }
 
@@ -46,7 +46,13 @@ function innerOf(members: Members, name: string): Members {
   return members.get(name) as Members;
 }
 
+/** Members with the names 0, 1 and so on, without a gap, are a list. */
 function jsonOf(value: string | Members): string {
   if (typeof value === "string") return value;
-  return `{${Array.from(value, ([name, inner]) => `${JSON.stringify(name)}:${jsonOf(inner)}`).join(",")}}`;
+  const items = Array.from({ length: value.size }, (_, at) => value.get(String(at)));
+  return items.every((item) => item !== undefined) ? `[${items.map(jsonOf).join(",")}]` : objectOf(value);
+}
+
+function objectOf(members: Members): string {
+  return `{${Array.from(members, ([name, inner]) => `${JSON.stringify(name)}:${jsonOf(inner)}`).join(",")}}`;
 }

@@ -26,8 +26,6 @@ export interface Source {
   readonly head: Buffer;
   /** All of the text as UTF-8, without a byte order mark. */
   readonly chunks: Chunks;
-  /** Bytes of the file that were read so far. */
-  bytesRead(): number;
 }
 
 export const STDIN = "-";
@@ -71,9 +69,8 @@ export async function openSource(file: string, encoding: string | undefined): Pr
   if (encoding !== undefined) checkEncoding(encoding);
   const name = file === STDIN ? "stdin" : file;
   if (file === STDIN && invocation().stdin.isTTY) say("reading records from the terminal; end them with Ctrl-D");
-  let read = 0;
   const stream = file === STDIN ? invocation().stdin : createReadStream(file, { highWaterMark: CHUNK_BYTES });
-  const raw = await peeked(counted(stream, (bytes) => (read += bytes)));
+  const raw = await peeked(chunksOf(stream));
   if (startsWith(raw.head, ZIP)) {
     throw usage(`${name} is a ZIP file or an Excel workbook: unpack it, or save the sheet as CSV`);
   }
@@ -81,7 +78,7 @@ export async function openSource(file: string, encoding: string | undefined): Pr
   const plain = isGzipped ? await peeked(gunzipped(name, raw.chunks)) : raw;
   const { encoding: found, mark } = encodingOf(name, plain.head, encoding);
   const text = await peeked(decoded(plain.chunks, found, mark));
-  return { name, encoding: isGzipped ? `${found}, gzip` : found, ...text, bytesRead: () => read };
+  return { name, encoding: isGzipped ? `${found}, gzip` : found, ...text };
 }
 
 function checkEncoding(encoding: string): void {
@@ -157,11 +154,8 @@ function firstLineNotUtf8(head: Buffer): { readonly number: number; readonly byt
   return undefined;
 }
 
-async function* counted(stream: NodeJS.ReadableStream, count: (bytes: number) => void): AsyncGenerator<Buffer> {
-  for await (const chunk of stream) {
-    count(chunk.length);
-    yield chunk as Buffer;
-  }
+async function* chunksOf(stream: NodeJS.ReadableStream): AsyncGenerator<Buffer> {
+  yield* stream as AsyncIterable<Buffer>;
 }
 
 async function* gunzipped(name: string, chunks: Chunks): AsyncGenerator<Buffer> {

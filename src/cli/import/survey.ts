@@ -6,13 +6,16 @@ import { parseFields } from "../../core/config/index-definition.js";
 import { usage } from "../exit.js";
 import { shellWord, shown } from "../output/terminal.js";
 import { Column, checkNamed, quotedCell, type TypeOptions, USUAL_NULLS } from "./column-types.js";
+import { ESCAPED_NULL, isDump } from "./dialects.js";
 import { columnNames, csvTable, dataRows, isJson, type RecordOptions } from "./records.js";
 import { nestedPath, type RowJson, rowJsonOf } from "./row-json.js";
 import { headLines, type Source } from "./source.js";
+import { Suspicions } from "./suspicions.js";
 
 export interface SurveyOptions {
   readonly types: TypeOptions | undefined;
-  /** The values of `--null`, `--skip` and `--nest`. */
+  /** The values of `--from`, `--null`, `--skip` and `--nest`. */
+  readonly from?: string | undefined;
   readonly null?: readonly string[] | undefined;
   readonly skip?: readonly string[] | undefined;
   readonly nest?: boolean | undefined;
@@ -26,14 +29,16 @@ export interface Survey {
   /** Undefined if each row is stored as it is, with all its cells as texts. */
   readonly rowJson: RowJson | undefined;
   readonly notices: readonly string[];
+  /** Has seen the rows of the survey, and should see the others. */
+  readonly suspicions?: Suspicions;
 }
 
 const ALL_TEXT: TypeOptions = { isAuto: false, named: new Map(), decimal: undefined };
 
 export async function surveyColumns(source: Source, options: RecordOptions, asked: SurveyOptions): Promise<Survey> {
-  const { types, null: nulls = [], skip = [], nest = false, indexes, reopen } = asked;
-  const given = (["types", "null", "skip", "nest"] as const).find((name) => asked[name] !== undefined);
-  const table = isJson(source) ? undefined : csvTable(source, options);
+  const { types, from, nest = false, indexes, reopen } = asked;
+  const given = (["from", "types", "null", "skip", "nest"] as const).find((name) => asked[name] !== undefined);
+  const table = isJson(source, options.from) ? undefined : csvTable(source, options);
   if (table === undefined || table.isExport) {
     if (given === undefined) return { rowJson: undefined, notices: [] };
     throw usage(
@@ -41,15 +46,34 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
     );
   }
   if (types !== undefined && options.type === "set") throw usage("--types: the elements of a set are always texts");
+
   const names = columnNames(table);
+  const skip = (asked.skip ?? []).flatMap((word) =>
+    names.includes(word) ? word : word.split(",").map((name) => name.trim()),
+  );
   checkNamed("--types", [...(types?.named.keys() ?? [])], source.name, names);
   checkNamed("--skip", skip, source.name, names);
   if (skip.length > 0 && options.value !== undefined)
     throw usage("--skip: with --value only one column is stored anyway");
-  const columns = names.map((name) => new Column(name, types ?? ALL_TEXT, nulls));
-  const chunks = types !== undefined && reopen !== undefined ? (await reopen()).chunks : headLines(source);
-  for await (const { line, fields, trouble } of dataRows(chunks, table)) {
+
+  // A dialect finds its nulls while it reads, because quotes and escapes decide.
+  const nulls = from === undefined ? (asked.null ?? []) : [];
+  const decimal = types?.decimal ?? (isDump(table.dialect) ? "." : undefined);
+  const columns = names.map((name) => new Column(name, { ...(types ?? ALL_TEXT), decimal }, nulls));
+  const suspicions = new Suspicions(source.name, table, options);
+  const needsAllRows = types !== undefined || nulls.includes(ESCAPED_NULL);
+  const chunks = needsAllRows && reopen !== undefined ? (await reopen()).chunks : headLines(source);
+  for await (const row of dataRows(chunks, table)) {
+    const { line, fields, trouble } = row;
+    if (nulls.includes(ESCAPED_NULL)) suspicions.see(row);
     if (trouble === undefined) for (const [at, column] of columns.entries()) column.see(fields[at] ?? "", line);
+  }
+  suspicions.refuseEscapes();
+
+  // An export has added these columns, and they were no fields of the value.
+  if (from !== undefined && options.value === undefined) {
+    if (options.key.includes("_key")) skip.push("_key");
+    if (options.sort === "_sort") skip.push("_sort");
   }
   const stored = columns.filter(({ name }) => !skip.includes(name) && name === (options.value ?? name));
   const ambiguity = stored.find((column) => column.ambiguity !== undefined)?.ambiguity;
@@ -57,8 +81,11 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
   const typed = stored.filter(({ type }) => type !== "text");
   const texts = stored.filter(({ type, isNamed }) => type === "text" && !isNamed);
   const notices = [
+    ...table.notices,
     ...(types?.isAuto ? autoNotices(typed, texts) : []),
-    ...USUAL_NULLS.flatMap((text) => nullNotice(text, stored) ?? []),
+    ...USUAL_NULLS.filter((text) => !table.dialect?.nulls.includes(text)).flatMap(
+      (text) => nullNotice(text, stored) ?? [],
+    ),
   ];
   if (options.value === undefined) {
     const dotted = stored.filter(({ name }) => !nest && nestedPath(name).length > 1);
@@ -68,7 +95,7 @@ export async function surveyColumns(source: Source, options: RecordOptions, aske
       );
     notices.push(...texts.flatMap((column) => indexNotice(column, nest, indexes) ?? []));
   }
-  return { rowJson: given === undefined ? undefined : rowJsonOf(stored, nest), notices };
+  return { rowJson: given === undefined ? undefined : rowJsonOf(stored, nest), notices, suspicions };
 }
 
 function namesOf(columns: readonly Column[]): string {

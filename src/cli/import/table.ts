@@ -9,7 +9,9 @@ import { nearestName } from "../../util/text.js";
 import { usage } from "../exit.js";
 import { isExportHeader } from "../export/exported.js";
 import { shown } from "../output/terminal.js";
-import { firstRows, type Row } from "./csv.js";
+import { quotedCell } from "./column-types.js";
+import { type CsvFormat, firstRows, type Row } from "./csv.js";
+import { type Dialect, ESCAPED_NULL, isDump } from "./dialects.js";
 import type { Source } from "./source.js";
 
 export interface TableOptions {
@@ -19,17 +21,17 @@ export interface TableOptions {
   readonly columns?: readonly string[] | undefined;
   /** The line of the header row as `--header-line` gives it, or 0 if there is none. */
   readonly headerLine?: number | undefined;
+  readonly dialect?: Dialect | undefined;
 }
 
-export interface Table {
-  readonly delimiter: string;
+export interface Table extends CsvFormat {
   /** The line of the header row, or 0 if there is none. */
   readonly headerLine: number;
   /** The name of each column; undefined if it has none. */
   readonly columns: readonly (string | undefined)[];
   readonly isExport: boolean;
-  /** The file is written as `id, name, city`: the spaces are no part of the values. */
-  readonly isSpaced: boolean;
+  /** What was guessed, and may be wrong. */
+  readonly notices: readonly string[];
 }
 
 const DELIMITERS: Readonly<Record<string, string>> = { ",": "commas", ";": "semicolons", "\t": "tabs", "|": "bars" };
@@ -39,11 +41,76 @@ export function delimiterName(delimiter: string): string {
   return DELIMITERS[delimiter] ?? JSON.stringify(delimiter);
 }
 
-export function tableOf({ name, head }: Source, options: TableOptions): Table {
+export function tableOf(source: Source, options: TableOptions): Table {
+  const { dialect } = options;
+  return dialect !== undefined && isDump(dialect) ? dumpTable(source, dialect, options) : editedTable(source, options);
+}
+
+/** A dump has no titles, and its first row has all columns. */
+function dumpTable({ name, head }: Source, given: Dialect, options: TableOptions): Table {
+  const { columns, headerLine, needed } = options;
+  const text = head.toString("latin1");
+  const endsWithReturns = given.hasBareReturns && text.includes("\r\n") && !/(?<![\r\\])\n/.test(text);
+  const dialect = endsWithReturns ? { ...given, hasBareReturns: false } : given;
+
+  // CSV must not pass for a text format with commas, because its quotes would be stored.
+  const mayDiffer = dialect.hasQuotes || (text.includes(ESCAPED_NULL) && !/(^|[,;|])"/m.test(text));
+  const views = [dialect.delimiter, ...(mayDiffer ? Object.keys(DELIMITERS) : [])].flatMap((delimiter) => {
+    const first = firstRows(head, { delimiter, dialect }, headerLine || 1).find(
+      ({ line }) => line >= (headerLine ?? 0),
+    );
+    return first === undefined ? [] : { delimiter, first };
+  });
+  if (views[0] === undefined) throw usage(`${name} is empty${headerLine ? ` from line ${headerLine} on` : ""}`);
+  const fits = (row: Row): boolean =>
+    columns === undefined ? headerIn([row], { needed }) !== undefined : row.fields.length === columns.length;
+  const { delimiter, first } = views.find((view) => fits(view.first)) ?? views[0];
+  // A first row that is longer than the head shows only some of its cells.
+  const mayBeCut = first.trouble !== undefined || first.raw.length === head.length;
+  if (!fits(first) && (columns === undefined || !mayBeCut)) throw unfitDump(name, first, dialect, options);
+
+  const hasHeader =
+    headerLine === undefined
+      ? columns === undefined || dialect.hasHeader === true || namesIn(first, columns) === columns.length
+      : headerLine > 0;
+  const notices = headerNotices(name, first, hasHeader, options);
+  if (endsWithReturns) notices.push(`${name}: the carriage return at the end of each line is not stored`);
+  if (!hasHeader) return { ...withoutHeader(name, { delimiter, rows: [first] }, options), dialect, notices };
+  return { delimiter, dialect, headerLine: first.line, columns: named(name, first, columns), isExport: false, notices };
+}
+
+function unfitDump(name: string, first: Row, { hasQuotes }: Dialect, options: TableOptions): Error {
+  if (/^(--|\/\*|PGDMP)/.test(first.raw.toString()))
+    return usage(`${name} looks like a dump in SQL; --from reads one table, as COPY … TO or INTO OUTFILE writes it`);
+  if (!hasQuotes && first.fields.length === 1)
+    return usage(`${name}:${first.line}: expected tabs; for CSV there are --from postgres-csv and --from mysql-csv`);
+  const error = missing(name, first, options);
+  return options.columns
+    ? error
+    : usage(`${error.message} (if the file has no header, name all columns with --columns)`);
+}
+
+/** How many of the names stand in a row. */
+function namesIn({ fields }: Row, names: readonly string[]): number {
+  const found = new Set(fields.map((field) => field.trim().toLowerCase()));
+  return names.filter((name) => found.has(name.toLowerCase())).length;
+}
+
+/** With `--columns`, only the names in the first row show whether it is a header. */
+function headerNotices(name: string, row: Row, isHeader: boolean, { columns, headerLine }: TableOptions): string[] {
+  if (columns === undefined || headerLine !== undefined) return [];
+  const found = namesIn(row, columns);
+  const start = `${name}:${row.line}: ${quotedCell(row.raw.toString())} is taken for`;
+  if (!isHeader) return found === 0 ? [] : [`${start} a record; if it is the header, add --header-line ${row.line}`];
+  return 2 * found > columns.length ? [] : [`${start} the header; if it is a record, add --header-line 0`];
+}
+
+function editedTable({ name, head }: Source, options: TableOptions): Table {
+  const { headerLine, dialect } = options;
   const declared = /^\s*sep=(.)\s*?[\r\n]/i.exec(head.toString("latin1", 0, 16))?.[1];
   const delimiters = declared === undefined ? Object.keys(DELIMITERS) : [declared];
   const views = delimiters.map((delimiter) => {
-    const rows = firstRows(head, delimiter, ROWS_MAX);
+    const rows = firstRows(head, { delimiter, dialect }, ROWS_MAX);
     return {
       delimiter,
       rows: declared === undefined ? rows : rows.filter(({ line, raw }) => !isDeclaration(line, raw)),
@@ -51,8 +118,10 @@ export function tableOf({ name, head }: Source, options: TableOptions): Table {
   });
   const widest = (candidates: typeof views) =>
     candidates.reduce((a, b) => (columnsIn(b.rows) > columnsIn(a.rows) ? b : a));
-  const { headerLine } = options;
-  if (headerLine === 0) return withoutHeader(name, widest(views), options);
+  if (headerLine === 0) {
+    const fitting = views.find(({ rows }) => columnsIn(rows) > 1 && columnsIn(rows) === options.columns?.length);
+    return withoutHeader(name, fitting ?? widest(views), options);
+  }
   const found = views.filter(({ rows }) => headerIn(rows, options) !== undefined);
   const view = widest(found.length > 0 ? found : views);
   const header = headerIn(view.rows, options);
@@ -63,7 +132,8 @@ export function tableOf({ name, head }: Source, options: TableOptions): Table {
   if (headerLine === undefined) checkTitles(name, view.rows, header);
   const columns = named(name, header, options.columns);
   const isExport = isExportHeader(header.fields) && options.needed.every((each) => each === "key");
-  return { delimiter: view.delimiter, headerLine: header.line, columns, isExport, isSpaced: isSpaced(header) };
+  const format = { delimiter: view.delimiter, dialect, isSpaced: isSpaced(header) };
+  return { ...format, headerLine: header.line, columns, isExport, notices: headerNotices(name, header, true, options) };
 }
 
 function isDeclaration(line: number, raw: Buffer): boolean {
@@ -129,11 +199,18 @@ function named(name: string, { line, fields }: Row, given: readonly string[] | u
 function withoutHeader(
   name: string,
   { delimiter, rows }: { delimiter: string; rows: readonly Row[] },
-  { columns, needed }: TableOptions,
+  { columns, needed, dialect }: TableOptions,
 ): Table {
   if (columns === undefined) throw usage("--header-line 0: name the columns with --columns");
   const absent = needed.find((each) => !columns.includes(each));
   if (absent !== undefined) throw usage(`--columns: ${name} then has no column ${JSON.stringify(absent)}`);
   if (rows[0] === undefined) throw usage(`${name} is empty`);
-  return { delimiter, headerLine: 0, columns, isExport: false, isSpaced: false };
+  return {
+    delimiter,
+    dialect,
+    headerLine: 0,
+    columns: dialect ? named(name, rows[0], columns) : columns,
+    isExport: false,
+    notices: [],
+  };
 }

@@ -97,7 +97,7 @@ const LINE_EVERY_MS = 5000;
 const CELLS = 24;
 const CLEAR_LINE = "\r\u001b[K";
 
-interface ProgressState {
+export interface ProgressState {
   /** The part that is done, from 0 to 1; undefined: the end is unknown. */
   readonly share: number | undefined;
   readonly text: string;

@@ -36,7 +36,7 @@ export async function* itemRecords(source: Source): AsyncGenerator<AnyRecord> {
     }
     return;
   }
-  const columns = firstRows(head, ",", 1)[0]?.fields ?? [];
+  const columns = firstRows(head, { delimiter: "," }, 1)[0]?.fields ?? [];
   if (!isExportHeader(columns)) throw usage(`${name}: ${EXPECTED}`);
   for await (const row of csvRows(chunks, { delimiter: ",", isSpaced: false }, columns.length)) {
     if (row.line > 1) yield recordOf(name, { ...row, place: row.line }, () => jsonOfWrite(writeOfRow(row.fields)));

@@ -1,0 +1,80 @@
+/**
+ * The programs that `murmur import --from` names, and how each writes a cell: its quotes, its escapes and its null.
+ */
+import { withoutGuards } from "../export/formula-guard.js";
+
+export interface Dialect {
+  /** The usual delimiter. Most programs can be told to write another. */
+  readonly delimiter: string;
+  readonly hasQuotes: boolean;
+  /** Whether a backslash takes the meaning from the quote, delimiter or line break behind it. */
+  readonly hasEscapes: boolean;
+  /** Whether texts may have a carriage return without quotes or an escape, so that it ends no row. */
+  readonly hasBareReturns?: boolean;
+  /** Whether the program writes a header without being asked to. */
+  readonly hasHeader?: boolean;
+  /** Whether people work on the file, so that it may have titles, short rows and numbers in a local form. */
+  readonly isEdited?: boolean;
+  /** The cells that are null, unless they are in quotes. */
+  readonly nulls: readonly string[];
+  /** The text that a cell stands for. The quotes around the cell are already gone. */
+  textOf(cell: string): string;
+}
+
+export const ESCAPED_NULL = "\\N";
+
+type Letters = Readonly<Record<string, string>>;
+const LETTERS: Letters = { n: "\n", r: "\r", t: "\t" };
+const POSTGRES_LETTERS: Letters = { ...LETTERS, b: "\b", f: "\f", v: "\v" };
+const MYSQL_LETTERS: Letters = { ...LETTERS, b: "\b", 0: "\0", Z: "\x1a" };
+
+/** Octal and hexadecimal escapes are bytes, of which several may make one character. */
+function postgresText(cell: string): string {
+  return cell.replace(/(?:\\[0-7]{1,3}|\\x[\da-fA-F]{1,2})+|\\(.)/gs, (escapes: string, letter?: string) => {
+    if (letter !== undefined) return POSTGRES_LETTERS[letter] ?? letter;
+    const codes = escapes.split("\\").slice(1);
+    return Buffer.from(codes.map((code) => Number(code.startsWith("x") ? `0${code}` : `0o${code}`))).toString();
+  });
+}
+
+function mysqlText(cell: string): string {
+  return cell.replace(/\\(.)/gs, (_, letter: string) => MYSQL_LETTERS[letter] ?? letter);
+}
+
+/** cqlsh writes control characters as Python shows them. */
+function cqlshText(cell: string): string {
+  return cell.replace(/\\(x[\da-f]{2}|.)/gs, (_, code: string) =>
+    code.length === 1 ? (LETTERS[code] ?? code) : String.fromCharCode(Number(`0${code}`)),
+  );
+}
+
+const CSV: Dialect = { delimiter: ",", hasQuotes: true, hasEscapes: false, nulls: [""], textOf: (cell) => cell };
+const TABS = { delimiter: "\t", hasQuotes: false, hasEscapes: true, nulls: [ESCAPED_NULL] };
+const MYSQL: Dialect = { ...TABS, hasBareReturns: true, textOf: mysqlText };
+const MYSQL_CSV: Dialect = { ...CSV, hasEscapes: true, nulls: [ESCAPED_NULL], textOf: mysqlText };
+
+export const DIALECTS: Readonly<Record<string, Dialect>> = {
+  postgres: { ...TABS, textOf: postgresText },
+  "postgres-csv": CSV,
+  mysql: MYSQL,
+  "mysql-csv": MYSQL_CSV,
+  mariadb: MYSQL,
+  "mariadb-csv": MYSQL_CSV,
+  cqlsh: { ...CSV, hasEscapes: true, textOf: cqlshText },
+  // Since Python 3.10 the writer of CSV escapes once more what cqlsh has escaped (CASSANDRA-21131).
+  "cqlsh-doubled": { ...CSV, hasEscapes: true, textOf: (cell) => cqlshText(cqlshText(cell)) },
+  database: { ...CSV, hasHeader: true },
+  spreadsheet: { ...CSV, hasHeader: true, isEdited: true, textOf: withoutGuards },
+};
+
+/** The texts of `--null` take the place of the empty cell, as the option NULL of COPY does. */
+export function dialectOf(from: string | undefined, nulls: readonly string[] | undefined): Dialect | undefined {
+  const dialect = DIALECTS[from ?? ""];
+  if (dialect === undefined || nulls === undefined) return dialect;
+  return { ...dialect, nulls: [...dialect.nulls.filter((text) => text !== ""), ...nulls] };
+}
+
+/** Whether a program alone has written the file, so that each line is a row with all its cells. */
+export function isDump(dialect: Dialect | undefined): boolean {
+  return dialect !== undefined && !dialect.isEdited;
+}

@@ -1,0 +1,107 @@
+/**
+ * Signs that the rows of a CSV file mean something else than the import reads in them. Each gets a notice with the
+ * option that settles it. Only escapes beside `--null '\N'` are certain enough for a refusal.
+ */
+import { usage } from "../exit.js";
+import { withoutGuards } from "../export/formula-guard.js";
+import { counted } from "../output/terminal.js";
+import type { Row } from "./csv.js";
+import { ESCAPED_NULL } from "./dialects.js";
+import type { RecordOptions } from "./records.js";
+import type { Table } from "./table.js";
+
+type Sign = "short" | "guard" | "escape" | "plainBackslash" | "quotedNull" | "bareNull" | "escapedNull" | "quote";
+
+/** What databases write behind a backslash. */
+const ESCAPES = /\\([\\"bfnrtv0\t\r\n,;|]|x[\da-f]{2}|$)/g;
+const CQLSH_ESCAPES = /\\([\\nrt]|x[\da-f]{2})/g;
+
+export class Suspicions {
+  /** The first line with each sign. */
+  private readonly lines: Partial<Record<Sign, number>> = {};
+  private shortRows = 0;
+  private lastLine = 0;
+
+  constructor(
+    private readonly file: string,
+    private readonly table: Table,
+    private readonly options: Pick<RecordOptions, "from" | "nulls">,
+  ) {}
+
+  /** Rows that the survey has shown come again, and count once. */
+  see({ line, fields, raw, trouble }: Row): void {
+    if (line <= this.lastLine) return;
+    this.lastLine = line;
+
+    const { from } = this.options;
+    const width = this.table.columns.findLastIndex((name) => name !== undefined) + 1;
+    if (trouble === undefined && fields.length < width) {
+      this.note("short");
+      this.shortRows++;
+    }
+    if (from === "cqlsh") this.seeBackslashes(fields.join(), CQLSH_ESCAPES);
+    if (from !== undefined) return;
+
+    if (fields.some((field) => field.startsWith("'") && withoutGuards(field) !== field)) this.note("guard");
+    this.seeWritten(raw.toString().split(this.table.delimiter));
+  }
+
+  /** Throws if the rows so far are those of a dump whose escapes would be stored. */
+  refuseEscapes(): void {
+    if (this.options.from !== undefined || !this.options.nulls?.includes(ESCAPED_NULL)) return;
+    if (this.escapeLine === undefined) return;
+    throw usage(
+      `${this.file}:${this.escapeLine}: a file with \\N has other escapes too, which --null does not read; in its place give ${this.dumps}. ` +
+        "If the backslashes are plain text, add --from database",
+    );
+  }
+
+  notices(): string[] {
+    const { short, guard, quotedNull, bareNull, escapedNull, quote } = this.lines;
+    const escapes =
+      this.options.from === "cqlsh"
+        ? "a text still has escapes, because cqlsh on Python 3.10 or later may write them twice; --from cqlsh-doubled reads such a file"
+        : `backslashes are stored as they are written; if they are the escapes of a dump, add ${this.dumps}`;
+    const found: [line: number | undefined, text: string][] = [
+      [short, `too few cells in ${counted(this.shortRows, "row")} from here on; the missing cells count as empty`],
+      [guard, "a ' that guards against a formula is stored with its text; --from spreadsheet takes it off"],
+      [this.escapeLine, escapes],
+      [
+        bareNull && quotedNull,
+        "a cell is read alike with and without quotes, by which PostgreSQL tells a text from null; --from postgres-csv does so too",
+      ],
+      [escapedNull && quote, `the quotes around a cell are taken off; if they are part of its text, add ${this.dumps}`],
+    ];
+    return found.flatMap(([line, text]) => (line === undefined ? [] : `${this.file}:${line}: ${text}`));
+  }
+
+  /** One backslash that no database would write, as in C:\Users, shows that the others are no escapes either. */
+  private get escapeLine(): number | undefined {
+    return this.lines.plainBackslash === undefined ? this.lines.escape : undefined;
+  }
+
+  private get dumps(): string {
+    return this.table.delimiter === "\t" ? "--from postgres or --from mysql" : "--from mysql-csv or --from cqlsh";
+  }
+
+  /** Looks at cells with their quotes. A delimiter within quotes splits a cell here, which is enough for a hint. */
+  private seeWritten(cells: readonly string[]): void {
+    const { nulls = [""] } = this.options;
+    for (const cell of cells) {
+      if (cell.includes("\\") && /^[\s"]*\\N[\s"]*$/.test(cell)) this.note("escapedNull");
+      else this.seeBackslashes(cell, ESCAPES);
+      if (nulls.includes(cell)) this.note("bareNull");
+      if (cell.length < 2 || !cell.startsWith('"') || !cell.endsWith('"')) continue;
+      if (nulls.includes(cell.slice(1, -1))) this.note("quotedNull");
+      if (this.table.delimiter === "\t") this.note("quote");
+    }
+  }
+
+  private seeBackslashes(text: string, escapes: RegExp): void {
+    if (text.includes("\\")) this.note(text.replace(escapes, "").includes("\\") ? "plainBackslash" : "escape");
+  }
+
+  private note(sign: Sign): void {
+    this.lines[sign] ??= this.lastLine;
+  }
+}
