@@ -57,6 +57,7 @@ const DUMPS: readonly [from: string, text: string, notes: unknown[]][] = [
   ["mariadb", "1\ta\r\n2\t\\N\r\n", ["a", null]],
   ["mysql-csv", '1,"a,\\"b\\\\"\n2,\\N\n3,""\n', ['a,"b\\', null, ""]],
   ["cqlsh", '1,\\"Ada\\"\r\n2,\r\n3,"a,\\"\nb"\r\n4,C:\\\\new\r\n', ['"Ada"', null, 'a,"\nb', "C:\\new"]],
+  ["spreadsheet", "id;note\n1;'=1\n  \n;\n2\n", ["=1", null]],
   ["cqlsh-doubled", '1,\\"a\\\\nb\\\\xa0\r\n2,C:\\\\\\\\new\r\n', ['"a\nb\u00a0', "C:\\new"]],
 ];
 
@@ -124,6 +125,9 @@ test("other suspicions get a notice, and change nothing", async () => {
     ["id\tnote\n1\ta\\nb\n", [], ["a\\nb"], /:2: backslashes .*--from postgres/],
     ['id\tnote\n1\t"Ada"\n2\t\\N\n', ["--null", "\\N"], ["Ada", null], /:2: the quotes .*--from postgres/],
     ['id,note\n1,\n2,""\n', ["--null", ""], [null, null], /:3: .*--from postgres-csv/],
+    ["1\ta\r\n2\tb\n", [...NAMES, "--from", "mysql"], ["a\r", "b"], /:1: the carriage return/],
+    ['"1"\t"a"\n', [...NAMES, "--from", "mysql"], ['"a"'], /:1: .*--from mysql-csv/],
+    ["1, a\n", [...NAMES, "--from", "cqlsh"], [" a"], /:1: the spaces/],
     ["id,note\n1,'@ada\n", [], ["'@ada"], /:2: .*--from spreadsheet/],
     ["id,note\n1,a\\\\nb\n", ["--from", "cqlsh"], ["a\\nb"], /:2: .*--from cqlsh-doubled/],
   ];

@@ -137,9 +137,10 @@ class CsvReader {
     this.line += breaksIn(bytes, dialect?.hasBareReturns);
 
     const fields = cells.map((cell) => cell ?? "");
-    const isBlank = (field: string): boolean => (dialect === undefined ? field.trim() : field) === "";
-    if (isDump(dialect) ? start === end : fields.every(isBlank)) return;
     const raw = bytes.subarray(start, end);
+    const isBlank = fields.every((field) => field.trim() === "");
+    // A row of nulls in a dump is a record, and so are spaces that an export has put in quotes.
+    if (isBlank && (isDump(dialect) ? raw.length === 0 : dialect === undefined || !/"\s/.test(raw.toString()))) return;
     yield { line, fields, cells, raw, trouble: trouble ?? this.troubleOf(raw, fields, line) };
   }
 

@@ -6,11 +6,21 @@ import { usage } from "../exit.js";
 import { withoutGuards } from "../export/formula-guard.js";
 import { counted } from "../output/terminal.js";
 import type { Row } from "./csv.js";
-import { ESCAPED_NULL } from "./dialects.js";
+import { ESCAPED_NULL, isDump } from "./dialects.js";
 import type { RecordOptions } from "./records.js";
 import type { Table } from "./table.js";
 
-type Sign = "short" | "guard" | "escape" | "plainBackslash" | "quotedNull" | "bareNull" | "escapedNull" | "quote";
+type SignInDump = "return" | "allQuoted" | "spaced";
+type Sign =
+  | SignInDump
+  | "short"
+  | "guard"
+  | "escape"
+  | "plainBackslash"
+  | "quotedNull"
+  | "bareNull"
+  | "escapedNull"
+  | "quote";
 
 /** What databases write behind a backslash. */
 const ESCAPES = /\\([\\"bfnrtv0\t\r\n,;|]|x[\da-f]{2}|$)/g;
@@ -40,9 +50,10 @@ export class Suspicions {
       this.shortRows++;
     }
     if (from === "cqlsh") this.seeBackslashes(fields.join(), CQLSH_ESCAPES);
+    if (isDump(this.table.dialect)) this.seeDumped(fields);
     if (from !== undefined) return;
 
-    if (fields.some((field) => field.startsWith("'") && withoutGuards(field) !== field)) this.note("guard");
+    if (fields.some((field) => withoutGuards(field) !== field)) this.note("guard");
     this.seeWritten(raw.toString().split(this.table.delimiter));
   }
 
@@ -66,6 +77,9 @@ export class Suspicions {
       [short, `too few cells in ${counted(this.shortRows, "row")} from here on; the missing cells count as empty`],
       [guard, "a ' that guards against a formula is stored with its text; --from spreadsheet takes it off"],
       [this.escapeLine, escapes],
+      [this.lines.return, "the carriage return at the end of this row is stored with its last cell"],
+      [this.lines.allQuoted, `the quotes around the cells are stored; --from ${this.options.from}-csv takes them off`],
+      [this.lines.spaced, "the spaces behind the delimiters are stored with the cells"],
       [
         bareNull && quotedNull,
         "a cell is read alike with and without quotes, by which PostgreSQL tells a text from null; --from postgres-csv does so too",
@@ -82,6 +96,14 @@ export class Suspicions {
 
   private get dumps(): string {
     return this.table.delimiter === "\t" ? "--from postgres or --from mysql" : "--from mysql-csv or --from cqlsh";
+  }
+
+  /** The database would read these cells as we do, but an editor or another option may have made them so. */
+  private seeDumped(fields: readonly string[]): void {
+    const { dialect } = this.table;
+    if (dialect?.hasBareReturns && fields.at(-1)?.endsWith("\r")) this.note("return");
+    if (!dialect?.hasQuotes && fields.every((field) => /^".*"$/s.test(field))) this.note("allQuoted");
+    if (fields.length > 1 && fields.slice(1).every((field) => field.startsWith(" "))) this.note("spaced");
   }
 
   /** Looks at cells with their quotes. A delimiter within quotes splits a cell here, which is enough for a hint. */
