@@ -57,7 +57,10 @@ test("CSV: fields may have quotes, commas and line breaks; a row with too many f
     "users/4": '{"id":"4","name":"a\\"b","say \\"hi\\"":"c"}',
   });
   const form = `${file}: CSV with commas, header in line 1, UTF-8`;
-  assert.equal(stderr, `${form}\n${file}:7: expected 3 fields, found 4\n${file}:8: a quote is left open\n${file}:5: too few cells in 1 row from here on; the missing cells count as empty\n`);
+  assert.equal(
+    stderr,
+    `${form}\n${file}:7: expected 3 fields, found 4\n${file}:8: a quote is left open\n${file}:5: too few cells in 1 row from here on; the missing cells count as empty\n`,
+  );
   const unknown = await run(file, "nam");
   assert.deepEqual([unknown.code, unknown.stderr.includes('no column "nam"; did you mean name?')], [2, true]);
 });
