@@ -2,11 +2,14 @@
  * A program under OpenTelemetry's HTTP instrumentation, which changes node:http for its whole process. It uses each way
  * in which the client and the command reach a node. Its arguments are the URL of the node and a token.
  */
+
 import assert from "node:assert/strict";
 import { createRequire, syncBuiltinESMExports } from "node:module";
+import { trace } from "@opentelemetry/api";
 import { HttpInstrumentation } from "@opentelemetry/instrumentation-http";
-import { NodeTracerProvider } from "@opentelemetry/sdk-trace-node";
+import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
 import { MurmurClient } from "../../src/client/client.js";
+import { traceCalls } from "../../src/client/tracing/opentelemetry.js";
 import { FRAMES_PATH } from "../../src/util/request-frames.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
@@ -15,7 +18,8 @@ const [url, token] = process.argv.slice(2) as [string, string];
 const wrappedPaths = new Set<string>();
 let hasFrames = false;
 
-new NodeTracerProvider().register();
+const exporter = new InMemorySpanExporter();
+new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
 new HttpInstrumentation({
   requestHook(_span, request) {
     if (!("path" in request)) return;
@@ -59,3 +63,19 @@ for (const path of [
   "/v1/buckets/seats/keys/a2",
 ])
   assert.ok(wrappedPaths.has(path), `the instrumentation has not seen ${path}`);
+
+// A caller's trace has its get, with the HTTP span inside. It has nothing of its feed, or of the client's own requests.
+traceCalls();
+const traced = new MurmurClient({ ...options, limits: { framesAfter: 1_000_000 } });
+const { traceId } = await trace.getTracer("test").startActiveSpan("request", async (span) => {
+  await traced.bucket("seats").get("a1", { hedge: "never" });
+  await traced.subscribe("news", () => {});
+  for await (const change of traced.bucket("seats").changes()) if ("key" in change) break;
+  return span.spanContext();
+});
+await traced.close();
+await eventually(() => exporter.getFinishedSpans().some(({ name }) => name === "changes seats"));
+const spans = exporter.getFinishedSpans().filter((span) => span.spanContext().traceId === traceId);
+assert.deepEqual(spans.map(({ name }) => name).sort(), ["GET", "get seats"]);
+const named = (wanted: string) => spans.find(({ name }) => name === wanted);
+assert.equal(named("GET")?.parentSpanContext?.spanId, named("get seats")?.spanContext().spanId);

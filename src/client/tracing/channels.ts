@@ -7,19 +7,20 @@ import type { HttpAnswer, HttpRequest } from "../connection/messages.js";
 import { MurmurError } from "../errors.js";
 import type { ClientParts } from "../shared.js";
 import { type Subject, subjectOf } from "./subject.js";
-import type { TracedAttempt, TracedCall, TracedOutcome, TracedTransaction } from "./types.js";
+import type { TracedAttempt, TracedCall, TracedOutcome, TracedSend, TracedTransaction } from "./types.js";
 
 export const CALL_START = channel("murmurdb:call:start");
 export const CALL_RESEND = channel("murmurdb:call:resend");
 export const CALL_END = channel("murmurdb:call:end");
 export const TRANSACTION = channel("murmurdb:transaction");
+export const SEND = channel("murmurdb:send");
 
 /** A value may have megabytes, which no collector of traces takes. */
 export const TEXT_LENGTH_MAX = 1024;
 const ID_LENGTH_MAX = 200;
 
 export function isTraced(): boolean {
-  return CALL_START.hasSubscribers || CALL_RESEND.hasSubscribers || CALL_END.hasSubscribers;
+  return CALL_START.hasSubscribers || CALL_RESEND.hasSubscribers || CALL_END.hasSubscribers || SEND.hasSubscribers;
 }
 
 /** Lets subscribers wrap a transaction, so that its calls are made in their context. `perform` counts its runs. */
@@ -29,8 +30,16 @@ export function traceTransaction<Result>(perform: (count: { runs: number }) => P
   return transaction.perform() as Promise<Result>;
 }
 
+/** Lets subscribers choose the context in which a request is sent, which is the one that wrappers of `http` see. */
+export function traceSend<Result>(call: TracedCall | undefined, perform: () => Result): Result {
+  if (!SEND.hasSubscribers) return perform();
+  const send: TracedSend = { call, perform };
+  SEND.publish(send);
+  return send.perform() as Result;
+}
+
 export class CallTrace {
-  private readonly call: TracedCall & { attempts: TracedAttempt[]; outcome: TracedOutcome | undefined };
+  readonly call: TracedCall & { attempts: TracedAttempt[]; outcome: TracedOutcome | undefined };
 
   /** `request` is that of the first attempt. */
   constructor(parts: ClientParts, request: HttpRequest, isWrite: boolean, subject: Subject = subjectOf(request)) {

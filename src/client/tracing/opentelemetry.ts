@@ -7,10 +7,10 @@ import * as api from "@opentelemetry/api";
 import { type Attributes, type Span, SpanKind, SpanStatusCode, type TracerProvider, trace } from "@opentelemetry/api";
 import { checkFields } from "../arguments.js";
 import { badRequest, type MurmurError } from "../errors.js";
-import { CALL_END, CALL_RESEND, CALL_START, TEXT_LENGTH_MAX, TRANSACTION } from "./channels.js";
-import type { TracedAttempt, TracedCall, TracedOutcome, TracedTransaction } from "./types.js";
+import { CALL_END, CALL_RESEND, CALL_START, SEND, TEXT_LENGTH_MAX, TRANSACTION } from "./channels.js";
+import type { TracedAttempt, TracedCall, TracedOutcome, TracedSend, TracedTransaction } from "./types.js";
 
-export type { TracedAttempt, TracedCall, TracedOutcome, TracedTransaction };
+export type { TracedAttempt, TracedCall, TracedOutcome, TracedSend, TracedTransaction };
 
 export interface TracingOptions {
   /** Default: the global provider, which may also be registered later. */
@@ -35,7 +35,10 @@ export function traceCalls(options: TracingOptions = {}): () => void {
     if (typeof (options[name] ?? false) !== "boolean") throw badRequest(`traceCalls: ${name} takes true or false`);
   }
   const tracer = (options.tracerProvider ?? trace).getTracer("murmurdb");
-  const spans = new Map<TracedCall, { readonly span: Span; readonly startedMs: number }>();
+  const spans = new Map<
+    TracedCall,
+    { readonly span: Span; readonly context: api.Context; readonly startedMs: number }
+  >();
   const recordDuration = durationRecorder();
   let isStopped = false;
   const stopTransactions = listen(TRANSACTION.name, (transaction: TracedTransaction) => {
@@ -58,8 +61,14 @@ export function traceCalls(options: TracingOptions = {}): () => void {
     // A background call would otherwise add to the trace of its first caller for ever.
     const root = call.isBackground;
     const span = tracer.startSpan(name, { kind: SpanKind.CLIENT, root, attributes: attributesOf(call, options) });
-    spans.set(call, { span, startedMs: performance.now() });
+    const context = trace.setSpan(root ? api.ROOT_CONTEXT : api.context.active(), span);
+    spans.set(call, { span, context, startedMs: performance.now() });
     call.traceparent ??= traceparentOf(span);
+  });
+  const stopSends = listen(SEND.name, (send: TracedSend) => {
+    const { call, perform } = send;
+    const context = (call && spans.get(call)?.context) ?? api.ROOT_CONTEXT;
+    send.perform = () => api.context.with(context, perform);
   });
   const stopResends = listen(CALL_RESEND.name, (call) => {
     const { kind, node } = call.attempts.at(-1) as TracedAttempt;
@@ -84,6 +93,7 @@ export function traceCalls(options: TracingOptions = {}): () => void {
     isStopped = true;
     stopTransactions();
     stopStarts();
+    stopSends();
     leaveIfIdle();
   };
 }

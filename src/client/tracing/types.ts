@@ -40,6 +40,14 @@ export interface TracedTransaction {
   perform: () => Promise<unknown>;
 }
 
+/** A request, before it is sent. */
+export interface TracedSend {
+  /** Undefined if the client sends it for itself: to learn the cluster, to probe a node, or for subscriptions. */
+  readonly call: TracedCall | undefined;
+  /** Sends the request. A subscriber may replace this by a function that calls it at once, and returns its result. */
+  perform: () => unknown;
+}
+
 export interface TracedAttempt {
   readonly kind: "first" | "retry" | "hedge";
   /** The address of the node. */
