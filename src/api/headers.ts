@@ -50,6 +50,11 @@ export const SENT_PARAMETER = headerParameter(
   "For an idempotent write: when the client sent this attempt, in microseconds since 1970, by the `clockMs` of `/v1/cluster`. It is refused if its bucket was dropped since.",
 );
 
+export const TTL_FROM_PARAMETER = headerParameter(
+  "Murmur-Ttl-From",
+  "For an exact expiry: from when the `ttl` counts, in milliseconds since 1970, if the node's clock agrees. `;writes=` and a hexadecimal mask may select writes, the first by the lowest bit.",
+);
+
 export const IF_ABSENT_PARAMETER = headerParameter(
   "If-None-Match",
   "*: only if the key has no value. Only for buckets with writes: agreed.",

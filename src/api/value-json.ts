@@ -65,7 +65,7 @@ export function expiryText(contents: readonly Content[]): string | undefined {
 
 /** The content type to answer with. Other nodes may have stored it, and one bad character would break the answer. */
 export function contentTypeToSend(stored: string): string {
-  return stored !== "" && isPrintable(stored) ? stored : UNKNOWN_TYPE;
+  return (isPrintable(stored) && stored.trim()) || UNKNOWN_TYPE;
 }
 
 export const UNKNOWN_TYPE = "application/octet-stream";

@@ -95,22 +95,6 @@ export function ttlOf(ttl: string | number | undefined): string | undefined {
   return typeof ttl === "string" ? portableDuration(ttl) : ttl;
 }
 
-/** An earlier time is most likely one in seconds, and would let the value expire at once. */
-const EXPIRY_MS_MIN = Date.UTC(1971, 0);
-
-/** The `ttl` of a write for a node, which the caller may have given as `expiresAt`. */
-export function ttlIn({ ttl, expiresAt }: Pick<PutOptions, "ttl" | "expiresAt">): string | undefined {
-  if (expiresAt === undefined || expiresAt === null) return ttlOf(ttl);
-  if (ttl !== undefined) throw badRequest("ttl and expiresAt both say when the value expires: give one of them");
-  // Any other text would be read by the rules and the time zone of this machine.
-  const isLocal = typeof expiresAt === "string" && !/^\d{4}-\d\d-\d\d(T.*(Z|[+-]\d\d:\d\d))?$/.test(expiresAt);
-  const timeMs = new Date(expiresAt).getTime();
-  if (timeMs >= EXPIRY_MS_MIN && !isLocal) return ttlOf(Math.max(1, timeMs - Date.now()));
-  throw badRequest(
-    `expiresAt takes a Date, a text such as '2030-01-01T00:00:00Z', or milliseconds since 1970, not ${shown(expiresAt)}`,
-  );
-}
-
 /** Nodes before release 0.4.0 take only one whole number, with a unit up to hours. */
 function portableDuration(text: string): string {
   const durationMs = /^\d+(ms|s|m|h)$/.test(text) ? undefined : parseDurationMs(text);

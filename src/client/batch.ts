@@ -14,7 +14,6 @@ import {
   idempotencyOptionOf,
   isCreation,
   levelsOf,
-  ttlIn,
   versionOf,
 } from "./arguments.js";
 import type { AnyWrite } from "./batch-checks.js";
@@ -22,6 +21,7 @@ import type { BatchOptions, BatchRead, BatchReadResult, BatchResult, BatchWriteR
 import { askAny, countdown, type JsonAnswer, type JsonCall, learnBuckets, learnNow } from "./cluster-call.js";
 import { Attempts } from "./cluster-clock.js";
 import { badAnswer, errorOf, MurmurError, SiblingsError } from "./errors.js";
+import { expiryIn, withSentTtls } from "./expiry.js";
 import { coveringKeys, FunctionScope } from "./function-scope.js";
 import { jsonOf } from "./json.js";
 import type { CallBounds } from "./operation.js";
@@ -157,11 +157,11 @@ export function batchOf(
   });
   const [first] = addresses;
   const mayBeRepeated = (write: Write) => isIdempotent(write) || isRegister(shared, write);
+  const headers = takesLatest && writes.some(isDelete) ? ["Murmur-Delete", "latest"] : [];
   const call: Batch["call"] = {
     method: "POST",
     path: () => "/v1/batch",
-    body: bodyOf(settings, items),
-    headers: takesLatest && writes.some(isDelete) ? ["Murmur-Delete", "latest"] : [],
+    ...contentOf(settings, items, headers),
     clock: writes.every(mayBeRepeated) && !writes.every(isIdempotent) ? shared.clock : undefined,
     isWrite: writes.length > 0,
     isSmall: addresses.length <= SMALL_BATCH_ITEMS_MAX,
@@ -171,11 +171,20 @@ export function batchOf(
   const withOnlyWrites: Batch["withOnlyWrites"] = (indexes) => {
     const chosen = <Each>(all: readonly Each[]) => indexes.map((index) => all[index] as Each);
     return {
-      call: { ...call, body: bodyOf({ ...settings, reads: [] }, chosen(items)) },
+      call: { ...call, ...contentOf({ ...settings, reads: [] }, chosen(items), headers) },
       resultOf: (answered) => resultOf(shared, chosen(writes), {}, answered),
     };
   };
   return { call, resultOf: (answered) => resultOf(shared, addresses, options, answered), withOnlyWrites };
+}
+
+function contentOf(
+  settings: object,
+  items: readonly object[],
+  headers: readonly string[],
+): Pick<Batch["call"], "body" | "headers"> {
+  const sent = withSentTtls(items);
+  return { body: bodyOf(settings, sent.writes), headers: [...headers, ...sent.headers] };
 }
 
 function bodyOf(settings: object, items: readonly object[]): Batch["call"]["body"] {
@@ -284,7 +293,7 @@ function writeItem(shared: ClientParts, write: Write, takesLatest: boolean, plac
   if (!isNothing(op)) return { bucket, key, sort, op, context, idempotencyKey, ifAbsent, ifVersion, fence };
   const { bytes, contentType } = encodeInPlace(write.value, write.contentType, `${place}.value`);
   const value = asBuffer(bytes).toString("base64");
-  const ttl = ttlIn(write);
+  const ttl = expiryIn(write);
   return { bucket, key, sort, value, contentType, ttl, context, stamp, idempotencyKey, ifAbsent, ifVersion, fence };
 }
 

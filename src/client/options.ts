@@ -211,8 +211,8 @@ export interface DeleteOptions extends CellOptions {
 /** The option of each write that takes a `ttl`. */
 export interface Expiring {
   /**
-   * In place of `ttl`, when the value expires: a Date, its ISO text, or milliseconds since 1970. The client sends the time
-   * that is left by its own clock. A time that has passed lets the value expire at once.
+   * In place of `ttl`, when the value expires: a Date, its ISO text, or milliseconds since 1970. If this machine's clock
+   * is wrong, the value lives for the time that is left by that clock. A time that has passed lets the value expire at once.
    */
   readonly expiresAt?: Date | string | number | undefined;
 }

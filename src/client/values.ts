@@ -47,10 +47,12 @@ export function encodeValue(value: unknown, contentType?: string): Encoded {
 }
 
 /** As `encodeValue`, for a caller that uses the bytes at once: they may be those of `value`. Errors call it `place`. */
-export function encodeInPlace(value: unknown, contentType: string | undefined, place: string): Encoded {
-  if (contentType !== undefined && !/^[\x20-\x7e]+$/.test(contentType)) {
-    throw badRequest(`contentType takes printable ASCII, not ${shown(contentType)}`);
+export function encodeInPlace(value: unknown, given: string | undefined, place: string): Encoded {
+  if (given !== undefined && !/^[\x20-\x7e]+$/.test(given)) {
+    throw badRequest(`contentType takes printable ASCII, not ${shown(given)}`);
   }
+  // Nodes before release 0.6.0 would keep the spaces, except in a header of HTTP.
+  const contentType = typeof given === "string" ? given.trim() || BYTES_TYPE : given;
   if (typeof value === "string") {
     const type = contentType ?? TEXT_TYPE;
     return { bytes: bytesOf(value, type, place), contentType: type };

@@ -13,6 +13,7 @@ import { setMaxListeners } from "node:events";
 import { existsSync } from "node:fs";
 import type { ClusterStatus } from "../../api/reports/reports.js";
 import { JsonOp, KEY64 } from "../../client/batch.js";
+import { EXPIRY_MS_MIN } from "../../client/expiry.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
 import { parseDurationMs } from "../../util/text.js";
@@ -21,7 +22,6 @@ import { bucketSettingsIn } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
 import { atLeastQuorum } from "../connection/default-level.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
-import { msUntil } from "../expiry.js";
 import type { Write } from "../export/exported.js";
 import { inOneLine } from "../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson, say, shown } from "../output/terminal.js";
@@ -204,8 +204,9 @@ function itemOf(
   if ("op" in content) return { bucket, key, sort, idempotencyKey, op: new JsonOp(content.op) as object };
   const { value, contentType, expiresAt } = content;
   const lasting = hasTtl && neverExpires(content) ? NO_TTL : undefined;
-  const ttl = given ?? (expiresAt === undefined ? lasting : msUntil(expiresAt));
-  return { bucket, key, [KEY64]: key64, sort, idempotencyKey, value, contentType, ttl };
+  const isDated = given === undefined && expiresAt !== undefined;
+  const expiry = isDated ? { expiresAt: Math.max(EXPIRY_MS_MIN, Date.parse(expiresAt)) } : { ttl: given ?? lasting };
+  return { bucket, key, [KEY64]: key64, sort, idempotencyKey, value, contentType, ...expiry };
 }
 
 function asFailure(error: unknown): CommandFailure {

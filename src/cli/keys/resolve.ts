@@ -11,12 +11,13 @@
  */
 
 import type { EnvelopeAnswer, ValueAnswer } from "../../api/answers.js";
+import { headersByName } from "../../client/connection/messages.js";
+import { type Expiry, sentTtl } from "../../client/expiry.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { keyPath } from "../../util/network.js";
 import { fetchBucketSettings } from "../connection/bucket-names.js";
 import type { Cluster } from "../connection/cluster.js";
 import { EXIT, type ExitCode, usage } from "../exit.js";
-import { msUntil } from "../expiry.js";
 import { invocation } from "../invocation.js";
 import { wordFor } from "../output/one-line.js";
 import { commandLine, printJson, say } from "../output/terminal.js";
@@ -57,13 +58,14 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
   }
   const chosen = chosenValue(siblings, options);
   if (chosen === undefined) return undecided(bucket, key, envelope, options);
-  const ttl = await ttlFor(cluster, bucket, chosen);
+  const { ttl, headers: ofTtl } = sentTtl(await expiryFor(cluster, bucket, chosen));
   const answer = await askAboutKey(cluster, bucket, key, options, {
     method: "PUT",
     path: keyPath(bucket, key),
     query: { w: options.consistency, timeout: options.timeout, sort: options.sort, ttl },
     headers: {
       "Content-Type": chosen.contentType,
+      ...headersByName(ofTtl),
       ...changeHeaders({ ...options, context: options.context ?? envelope.context }),
     },
     body: chosen.value,
@@ -75,8 +77,8 @@ export async function resolve(bucket: string, key: string, options: ResolveOptio
 }
 
 /** Nodes before release 0.5.0 refuse `none`, so it is left out where the bucket is known to have no ttl. */
-async function ttlFor(cluster: Cluster, bucket: string, { expiresAt }: ChosenValue): Promise<string | undefined> {
-  if (expiresAt !== undefined) return `${msUntil(expiresAt)}ms`;
+async function expiryFor(cluster: Cluster, bucket: string, { expiresAt }: ChosenValue): Promise<Expiry> {
+  if (expiresAt !== undefined) return new Date(expiresAt);
   const settings = await fetchBucketSettings(cluster, bucket).catch(() => undefined);
   return settings !== undefined && settings.ttlMs === undefined ? undefined : NO_TTL;
 }

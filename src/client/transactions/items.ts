@@ -6,8 +6,9 @@
 import type { ValueAnswer } from "../../api/answers.js";
 import { asBuffer } from "../../util/bytes.js";
 import { withFields } from "../../util/with-fields.js";
-import { checkBucket, checkFields, checkKey, hasNoVersion, ttlIn, versionOf } from "../arguments.js";
+import { checkBucket, checkFields, checkKey, hasNoVersion, versionOf } from "../arguments.js";
 import { badRequest, MurmurError } from "../errors.js";
+import { type Expiry, expiryIn } from "../expiry.js";
 import type { KeyOrCell } from "../options.js";
 import { encodeInPlace } from "../values.js";
 import type { TransactItems, TransactionCheck, TransactionDelete, TransactionKey, TransactionPut } from "./types.js";
@@ -16,7 +17,7 @@ export type SentCheck = Omit<TransactionCheck, "version">;
 
 export interface SentWrite extends SentCheck, Partial<ValueAnswer> {
   readonly delete?: true;
-  readonly ttl?: string | undefined;
+  readonly ttl?: Expiry;
   readonly fence?: number | undefined;
 }
 
@@ -88,7 +89,7 @@ export function encodeWrite(write: TransactionPut | TransactionDelete, place: st
   return withFields(item, {
     value: asBuffer(encoded.bytes).toString("base64"),
     contentType: encoded.contentType,
-    ttl: ttlIn({ ttl, expiresAt }),
+    ttl: expiryIn({ ttl, expiresAt }),
     fence,
   });
 }

@@ -10,6 +10,7 @@ import { checkFields, idempotencyKeyOf } from "../arguments.js";
 import { learnNow, parsedAnswer, writeRefusalOfOldNode } from "../cluster-call.js";
 import { clockMsOf } from "../cluster-clock.js";
 import { badRequest, MurmurError, promised, UnavailableError } from "../errors.js";
+import { withSentTtls } from "../expiry.js";
 import { coveringKeys, FunctionScope } from "../function-scope.js";
 import { jsonOf } from "../json.js";
 import { begin, type Call, type CallBounds } from "../operation.js";
@@ -109,11 +110,19 @@ export async function commit(shared: ClientParts, items: SentItems, options: Tra
   const { writes } = items;
   const isWrite = writes.length > 0;
   const name = idempotencyKeyOf(options.idempotencyKey ?? true, shared.world.random) as string;
-  const headers = isWrite ? ["Idempotency-Key", name] : [];
   const beginning = isWrite ? await beginningNow(shared, options) : undefined;
   // A name that the caller has chosen may have been sent by an earlier call.
   const attempts = typeof options.idempotencyKey === "string" ? 1 : 0;
-  const request = { body: items, headers, isWrite, resultCount: writes.length, attempts, beginning };
+  const sent = withSentTtls(writes);
+  const headers = isWrite ? ["Idempotency-Key", name, ...sent.headers] : [];
+  const request = {
+    body: { ...items, writes: sent.writes },
+    headers,
+    isWrite,
+    resultCount: writes.length,
+    attempts,
+    beginning,
+  };
   const { results = [], failed } = await withRetries(shared.world, options.signal, () =>
     send(shared, request, options),
   );

@@ -1,9 +1,11 @@
 /**
  * Keeps a refused `transaction` or `update` in the nodes' queue, when that is longer than the timeout of one request.
  */
+
 import { utf8 } from "../../util/bytes.js";
 import type { CallTurn } from "../call-turns.js";
 import { promised } from "../errors.js";
+import { withSentTtls } from "../expiry.js";
 import { BULK_CALL, begin, type Call, type CallBounds } from "../operation.js";
 import type { ClientParts } from "../shared.js";
 import type { SentItems } from "./items.js";
@@ -30,7 +32,7 @@ export async function stayQueued(shared: ClientParts, wait: Wait, bounds: CallBo
 function waitOnce(shared: ClientParts, wait: Wait, bounds: CallBounds, turn: CallTurn): Promise<void> {
   return promised((resolve, onFailed) => {
     const request: Call["request"] = (timeoutMs) => {
-      const body = utf8(JSON.stringify({ ...wait, timeoutMs }));
+      const body = utf8(JSON.stringify({ ...wait, writes: withSentTtls(wait.writes).writes, timeoutMs }));
       const headers = ["Content-Type", "application/json", "Content-Length", String(body.length)];
       return { method: "POST", path: "/v1/transaction", headers, body };
     };

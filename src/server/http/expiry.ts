@@ -1,16 +1,49 @@
 /**
- * Expiry over HTTP: the time that reads answer, and writes with `ttl=keep`.
+ * Expiry over HTTP: the time that a `ttl` leads to, and writes with `ttl=keep`.
  *
  * Such a write names the version that it replaces, and the expiry of a version never changes. So the node reads the key,
  * and makes an ordinary put with that expiry. If it has read a later version, the condition of that put fails.
  */
 
-import { badParameter, type Problem } from "../../api/problem.js";
+import type { IncomingHttpHeaders } from "node:http";
+import { badParameter, badRequest, type Problem } from "../../api/problem.js";
 import { lastExpiryMs } from "../../api/value-json.js";
 import type { TransactionKey } from "../../core/agreement/transactions/transaction-api.js";
 import type { Failed, WriteRequest } from "../../core/coordinator/coordinator.js";
 import type { Condition } from "../../core/rpc/agreement-messages.js";
 import type { Edge } from "../edge/edge.js";
+
+/** Returns from when the `ttl` of the write with this index counts, by the client's clock, if the client has said it. */
+export type TtlFrom = (index: number) => number | undefined;
+
+/** A client's time is trusted if it is off by no more than a share of the ttl, within these bounds. */
+const TOLERANCE_SHARE = 0.1;
+const TOLERANCE_MS_MIN = 100;
+const TOLERANCE_MS_MAX = 1000;
+
+export function ttlFromOf(headers: IncomingHttpHeaders): TtlFrom | Problem | undefined {
+  const text = headers["murmur-ttl-from"];
+  if (text === undefined) return undefined;
+  const [, time, mask] = /^(-?\d{1,16})(?:; ?writes=([\da-f]+))?$/i.exec(String(text)) ?? [];
+  if (time === undefined)
+    return badRequest("Murmur-Ttl-From takes milliseconds since 1970, as in 1800000000000 or 1800000000000;writes=1f");
+  const bits = mask === undefined ? -1n : BigInt(`0x${mask}`);
+  return (index) => ((bits >> BigInt(index)) & 1n ? Number(time) : undefined);
+}
+
+/** When a value expires. Counted from its arrival, an expiry that is written back would move by each request's delay. */
+export function expiryAfter(
+  edge: Pick<Edge, "wallMs">,
+  ttlMs: number | undefined,
+  fromMs: number | undefined,
+): number | undefined {
+  if (ttlMs === undefined) return undefined;
+  const nowMs = edge.wallMs();
+  const toleranceMs = Math.min(TOLERANCE_MS_MAX, Math.max(TOLERANCE_MS_MIN, TOLERANCE_SHARE * ttlMs));
+  // A client sends a time that has passed as the shortest ttl, which a clock that is ahead must not prolong.
+  const isTrusted = fromMs !== undefined && ttlMs > 1 && Math.abs(nowMs - fromMs) <= toleranceMs;
+  return (isTrusted ? fromMs : nowMs) + ttlMs;
+}
 
 /** Refuses `ttl=keep` unless the condition says which value is replaced, or that there is none. */
 export function keepRefusal(condition: Condition | undefined, place = ""): Problem | undefined {

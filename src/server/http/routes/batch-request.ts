@@ -30,6 +30,7 @@ import { sentInteger, sentText } from "../../../util/sent-json.js";
 import { parseDurationMs } from "../../../util/text.js";
 import type { Edge } from "../../edge/edge.js";
 import { tableWriteRefusal } from "../../edge/table-buckets.js";
+import { expiryAfter, type TtlFrom } from "../expiry.js";
 import {
   clientContextOf,
   contentTypeToStore,
@@ -58,12 +59,12 @@ import { conditionOfItem } from "../preconditions.js";
 const VALUE_FIELDS = ["value", "json", "contentType", "ttl"];
 
 /**
- * The operation of one write: it puts `value` or `json`, carries out `op`, or deletes. `ttlMs` is called only for a put.
+ * The operation of one write: it puts `value` or `json`, carries out `op`, or deletes. `expiry` is called only for a put.
  *
  * An item with two of these is refused, because a value that was deleted by mistake does not come back. `delete` may be
  * false or null beside the others, so that a program may fill in every field of every item.
  */
-function opOfItem(edge: Edge, fields: Fields, place: string, ttlMs: () => number | undefined): Op {
+function opOfItem(edge: Edge, fields: Fields, place: string, expiry: () => number | undefined): Op {
   const bucket = edge.bucket(fields.bucket as string);
   const { delete: isDelete } = fields;
   if (isDelete === true) {
@@ -73,7 +74,7 @@ function opOfItem(edge: Edge, fields: Fields, place: string, ttlMs: () => number
   if (isDelete !== undefined && isDelete !== null && isDelete !== false) {
     throw refusal(`${place}.delete`, "takes true or false");
   }
-  return fields.op === undefined ? putOf(edge, fields, place, bucket, ttlMs) : changeOf(edge, fields, place, bucket);
+  return fields.op === undefined ? putOf(edge, fields, place, bucket, expiry) : changeOf(edge, fields, place, bucket);
 }
 
 /** Parses the `op` of a write, which has the same form as the body of a POST to the key. */
@@ -84,7 +85,7 @@ function changeOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfi
   return opOf(kind, fields.op, `${place}.op`, edge.limits);
 }
 
-function putOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfig, ttlMs: () => number | undefined): Op {
+function putOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfig, expiry: () => number | undefined): Op {
   const mismatch = putRefusal(bucket, `${place}: `);
   if (mismatch !== undefined) throw refuseWith(mismatch);
   const value = valueBytesOf(fields, place);
@@ -93,9 +94,8 @@ function putOf(edge: Edge, fields: Fields, place: string, bucket: BucketConfig, 
     const detail = `${place}.${hasJson(fields) ? "json" : "value"}: ${value.length} bytes; the limit is ${valueBytesMax}`;
     throw refuseWith(new Problem("too-large", detail));
   }
-  const ttl = ttlMs();
+  const expiresAtMs = expiry();
   if (fields.ttl === "keep") throw refusal(`${place}.ttl`, "a batch cannot keep an expiry; a transaction can");
-  const expiresAtMs = ttl === undefined ? undefined : edge.wallMs() + ttl;
   return { kind: "put", contentType: contentTypeOf(edge, fields, place), value, expiresAtMs };
 }
 
@@ -216,6 +216,7 @@ const OPTIONS_OF = { read: READ_OPTIONS, put: ["w"] } as const;
 interface HeaderOptions extends Pick<WriteRequest, "takesLatest" | "attempt"> {
   /** The idempotency key of each write that has none of its own. */
   readonly idKey: string | undefined;
+  readonly ttlFrom?: TtlFrom | undefined;
 }
 
 /** The reads and writes in `body`, or the first mistake in it. */
@@ -268,7 +269,7 @@ export class BatchParser {
     if (writes.length === 0) this.queryFor("put", undefined);
     const request = {
       reads: reads.map((item, index) => this.read(item, `reads[${index}]`)),
-      writes: writes.map((item, index) => this.increments.like(item) ?? this.write(item, `writes[${index}]`)),
+      writes: writes.map((item, index) => this.increments.like(item) ?? this.write(item, `writes[${index}]`, index)),
     };
     if (isMinimal) request.writes = request.writes.map(withoutNewValue);
     checkOnce(request.writes, this.headerOptions.idKey !== undefined);
@@ -319,7 +320,7 @@ export class BatchParser {
     return { bucket: address.bucket, key: address.key, sort, level, readRepair, hedge, deadlineMs: this.deadlineMs };
   }
 
-  write(item: unknown, place: string): WriteRequest {
+  write(item: unknown, place: string, index: number): WriteRequest {
     const fields = fieldsOf(item, place);
     checkNames(place, fields, WRITE_FIELDS);
     const address = this.address(fields, place);
@@ -343,7 +344,8 @@ export class BatchParser {
     const { fence } = this.ownQuery("fence", fields.fence, query, address.bucket, place);
     const { level } = query;
     const ttlMs = () => this.ownQuery("ttl", fields.ttl, query, address.bucket, place).ttlMs;
-    const op = opOfItem(this.edge, fields, place, ttlMs);
+    const expiry = () => expiryAfter(this.edge, ttlMs(), this.headerOptions.ttlFrom?.(index));
+    const op = opOfItem(this.edge, fields, place, expiry);
     const request: WriteRequest = {
       bucket,
       key,

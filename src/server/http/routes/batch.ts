@@ -10,7 +10,13 @@ import type { IncomingHttpHeaders } from "node:http";
 import { BATCH_PATH } from "../../../api/address.js";
 import { BATCH, type ItemAnswer } from "../../../api/answers.js";
 import { batchSchema } from "../../../api/bodies.js";
-import { BEGAN_PARAMETER, DELETE_OPTION, headerParameter, SENT_PARAMETER } from "../../../api/headers.js";
+import {
+  BEGAN_PARAMETER,
+  DELETE_OPTION,
+  headerParameter,
+  SENT_PARAMETER,
+  TTL_FROM_PARAMETER,
+} from "../../../api/headers.js";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { contextText, storedJson, valueJson, wrappedType } from "../../../api/value-json.js";
 import type { BatchOutcome } from "../../../core/coordinator/batch.js";
@@ -28,6 +34,7 @@ import { JSON_TYPE } from "../../../util/json-value.js";
 import type { Edge } from "../../edge/edge.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
+import { ttlFromOf } from "../expiry.js";
 import { attemptOf, idKeyOf, sentUsOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { changedValue, isPostKind, typeRefusal } from "../operations.js";
@@ -54,6 +61,7 @@ export const RUN_BATCH: DataRoute<true> = {
     DELETE_OPTION,
     BEGAN_PARAMETER,
     SENT_PARAMETER,
+    TTL_FROM_PARAMETER,
   ],
   body: (limits) => ({
     description: `At most ${limits.batchBytesMax} bytes.`,
@@ -78,11 +86,17 @@ function begin(call: HttpCall<true>): Problem | undefined {
   if (attempt instanceof Problem) return attempt;
   const sentUs = sentUsOf(headers);
   if (sentUs instanceof Problem) return sentUs;
+  const ttlFrom = ttlFromOf(headers);
+  if (ttlFrom instanceof Problem) return ttlFrom;
   return withBody(
     call,
     { what: "a batch", bytesMax: edge.limits.batchBytesMax },
     (body) =>
-      enterItems(edge, request, unlessLate(edge, parseBatch(edge, body, { idKey, attempt, ...options }), sentUs)),
+      enterItems(
+        edge,
+        request,
+        unlessLate(edge, parseBatch(edge, body, { idKey, attempt, ttlFrom, ...options }), sentUs),
+      ),
     (parsed, bodyBytes) => run(edge, response, parsed, bodyBytes),
   );
 }

@@ -22,6 +22,7 @@ import { bytesToMapKey } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import { sentText } from "../../../util/sent-json.js";
 import type { Edge } from "../../edge/edge.js";
+import type { TtlFrom } from "../expiry.js";
 import { keepRefusal } from "../expiry.js";
 import { hasJson, type ValueForm, valueFormIn, withJsonBytes } from "../json-values.js";
 import { catchRefusal, checkNames, type Fields, fieldsOf, parsedJson, refusal, refuseWith } from "../operations.js";
@@ -41,7 +42,12 @@ type List = keyof typeof TRANSACTION_ITEM_FIELDS;
 const LISTS: readonly List[] = ["writes", "checks", "reads"];
 
 /** The transaction in `body`, or the first mistake in it. `idKey` is the request's `Idempotency-Key`. */
-export function parseTransaction(edge: Edge, body: Uint8Array, idKey: string | undefined): ParsedTransaction | Problem {
+export function parseTransaction(
+  edge: Edge,
+  body: Uint8Array,
+  idKey: string | undefined,
+  ttlFrom?: TtlFrom,
+): ParsedTransaction | Problem {
   return catchRefusal(() => {
     const fields = fieldsOf(parsedJson(body), "");
     checkNames("", fields, [...LISTS, "timeoutMs", "firstAttempt", "values", "onlyWait"]);
@@ -50,9 +56,9 @@ export function parseTransaction(edge: Edge, body: Uint8Array, idKey: string | u
     if (typeof isFirst !== "boolean") throw refusal("firstAttempt", "takes true or false");
     const onlyWaits = (["transaction", "put"] as const).find((kind) => kind === fields.onlyWait);
     if (onlyWaits !== fields.onlyWait) throw refusal("onlyWait", 'takes "transaction" or "put"');
-    const parser = new BatchParser(edge, { timeoutMs }, { idKey: undefined });
+    const parser = new BatchParser(edge, { timeoutMs }, { idKey: undefined, ttlFrom });
     const reads = itemsOf(edge, fields, "reads", (item, place) => parser.read(item, place));
-    const writes = itemsOf(edge, fields, "writes", (item, place) => writeOf(parser, item, place));
+    const writes = itemsOf(edge, fields, "writes", (item, place, index) => writeOf(parser, item, place, index));
     const keeping = writes.filter((_, index) => (fields.writes as Fields[])[index]?.ttl === "keep");
     const checks = itemsOf(edge, fields, "checks", (item, place) => checkOf(edge, parser, item, place));
     if (onlyWaits && (writes.length === 0 || idKey !== undefined))
@@ -94,13 +100,18 @@ function checkLists(edge: Edge, fields: Fields): void {
   }
 }
 
-function itemsOf<Item>(edge: Edge, fields: Fields, list: List, parse: (item: Fields, place: string) => Item): Item[] {
+function itemsOf<Item>(
+  edge: Edge,
+  fields: Fields,
+  list: List,
+  parse: (item: Fields, place: string, index: number) => Item,
+): Item[] {
   return ((fields[list] ?? []) as readonly unknown[]).map((given, index) => {
     const place = `${list}[${index}]`;
     const item = fieldsOf(given, place);
     if (typeof item.bucket === "string" && isBucketName(item.bucket)) checkAgreed(edge, item.bucket, place);
     checkNames(place, item, TRANSACTION_ITEM_FIELDS[list]);
-    return parse(withJsonBytes(item, place), place);
+    return parse(withJsonBytes(item, place), place, index);
   });
 }
 
@@ -112,10 +123,10 @@ function checkAgreed(edge: Edge, bucket: string, place: string): void {
   throw refuseWith(new Problem("type-mismatch", detail));
 }
 
-function writeOf(parser: BatchParser, { ifExists, ...item }: Fields, place: string): TransactionWrite {
+function writeOf(parser: BatchParser, { ifExists, ...item }: Fields, place: string, index: number): TransactionWrite {
   const isKeeping = item.ttl === "keep" && item.delete !== true;
   // Without the field `op`, a write is a put or a delete.
-  const write = parser.write(isKeeping ? { ...item, ttl: undefined } : item, place) as TransactionWrite;
+  const write = parser.write(isKeeping ? { ...item, ttl: undefined } : item, place, index) as TransactionWrite;
   const condition = withIfExists(ifExists, write.condition, place);
   if (condition instanceof Problem) throw refuseWith(condition);
   const problem = isKeeping ? keepRefusal(condition, `${place}.`) : undefined;

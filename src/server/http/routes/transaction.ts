@@ -10,7 +10,7 @@ import { TRANSACTION_PATH } from "../../../api/address.js";
 import type { ItemAnswer, TransactionAnswer, TransactionRefusalAnswer } from "../../../api/answers.js";
 import { TRANSACTION, TRANSACTION_REFUSAL } from "../../../api/answers.js";
 import { transactionSchema } from "../../../api/bodies.js";
-import { BEGAN_PARAMETER, CALL_PARAMETER, headerParameter } from "../../../api/headers.js";
+import { BEGAN_PARAMETER, CALL_PARAMETER, headerParameter, TTL_FROM_PARAMETER } from "../../../api/headers.js";
 import { badRequest, limitProblem, PROBLEM_TYPE, Problem } from "../../../api/problem.js";
 import { contextText, storedJson } from "../../../api/value-json.js";
 import type {
@@ -26,7 +26,7 @@ import { withFields } from "../../../util/with-fields.js";
 import type { Items } from "../../edge/access.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import { clockHeader } from "../clock-header.js";
-import { keepExpiries } from "../expiry.js";
+import { keepExpiries, ttlFromOf } from "../expiry.js";
 import { attemptOf, idKeyOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { typeRefusal } from "../operations.js";
@@ -53,6 +53,7 @@ export const TRANSACT: DataRoute<true> = {
     ),
     BEGAN_PARAMETER,
     CALL_PARAMETER,
+    TTL_FROM_PARAMETER,
   ],
   body: (limits) => ({
     description: `At most ${limits.batchBytesMax} bytes.`,
@@ -80,13 +81,15 @@ function begin(call: HttpCall<true>): Problem | undefined {
   if (attempt instanceof Problem) return attempt;
   const caller = callerOf(headers);
   if (caller instanceof Problem) return caller;
+  const ttlFrom = ttlFromOf(headers);
+  if (ttlFrom instanceof Problem) return ttlFrom;
   const beganMs = attempt && Math.floor(attempt.begunUs / US_PER_MS);
   return (
     headerRefusal(headers) ??
     withBody(
       call,
       { what: "a transaction", bytesMax: edge.limits.batchBytesMax },
-      (body) => enterItems(edge, request, parseTransaction(edge, body, idKey)),
+      (body) => enterItems(edge, request, parseTransaction(edge, body, idKey, ttlFrom)),
       (parsed, bodyBytes) => run(edge, response, withFields(parsed, { beganMs, caller }), bodyBytes),
     )
   );

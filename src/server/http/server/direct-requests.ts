@@ -39,6 +39,7 @@ const PLAIN_HEADERS: ReadonlySet<string> = new Set([
   "murmur-context",
   "murmur-began",
   "murmur-sent",
+  "murmur-ttl-from",
   "murmur-delete",
   "murmur-late",
   "authorization",

@@ -61,6 +61,7 @@ const UNSET: IncomingHttpHeaders = {
   "murmur-delete": undefined,
   "murmur-late": undefined,
   "murmur-sent": undefined,
+  "murmur-ttl-from": undefined,
 };
 
 /** Headers for browsers and caches, which nobody behind a frame needs, and the length, which the frame has. */
