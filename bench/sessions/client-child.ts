@@ -7,8 +7,8 @@ import type { LoadReport } from "../other-stores/load.js";
 import { inFlight } from "../shared/in-flight.js";
 
 export type Work = "reads" | "read-back" | "puts" | "additions";
-/** A level, or `session`. */
-export type Way = "ONE" | "session" | "QUORUM";
+/** A level, or a kind of session. A session of writes is the recipe of docs/sessions.md. */
+export type Way = "ONE" | "session" | "session of writes" | "QUORUM";
 
 export interface Order {
   /** The client of the users who stay at one server. The first order writes their keys, before it measures. */
@@ -30,6 +30,7 @@ export interface Report extends LoadReport {
 }
 
 const VALUE = "v".repeat(100);
+const OF_WRITES = { remember: "writes" } as const;
 const ELEMENTS = 8;
 /** A lane of `read-back` has the keys of so many users in turn, so that no earlier write of a key is still on its way. */
 const USERS_PER_LANE = 200;
@@ -42,6 +43,7 @@ class Users {
   private readonly home: MurmurClient;
   private readonly servers: readonly MurmurClient[];
   private readonly sessions: readonly Buckets[];
+  private readonly sessionsOfWrites: readonly Buckets[];
   private readonly visits: number[] = [];
   private versions = 0;
 
@@ -50,6 +52,7 @@ class Users {
     this.home = clientOf(setup.home);
     this.servers = setup.servers.map(clientOf);
     this.sessions = Array.from({ length: setup.users }, () => bucketsOf(this.home.session()));
+    this.sessionsOfWrites = this.sessions.map(() => bucketsOf(this.home.session([], OF_WRITES)));
   }
 
   /** Each session writes its keys, so that all its later calls have something to compare. */
@@ -58,6 +61,7 @@ class Users {
     await inFlight(FILLING_AT_ONCE, users * keysPerUser, async (index) => {
       const { registers, sets } = this.sessions[index % users] as Buckets;
       await registers.put(`key-${index}`, VALUE, { consistency: "ALL" });
+      await this.sessionsOfWrites[index % users]?.registers.put(`key-${index}`, VALUE, { consistency: "ALL" });
       await sets.addTo(`key-${index}`, "0", { consistency: "ALL" });
     });
     return this;
@@ -65,14 +69,15 @@ class Users {
 
   async load({ work, way, lanes, lastingMs }: Order): Promise<Report> {
     const tally = new Tally();
-    const plain = bucketsOf(this.home, way === "session" ? undefined : way);
+    const ofSessions = way === "session" ? this.sessions : this.sessionsOfWrites;
+    const plain = isLevel(way) ? bucketsOf(this.home, way) : undefined;
     const cpuBefore = process.cpuUsage();
     const beginMs = performance.now();
     const isOver = () => performance.now() >= beginMs + lastingMs;
     const call = (lane: number) => {
       if (work === "read-back") return this.visit(lane, way, tally, isOver);
       const index = randomInt(this.setup.users * this.setup.keysPerUser);
-      const { registers, sets } = way === "session" ? (this.sessions[index % this.setup.users] as Buckets) : plain;
+      const { registers, sets } = plain ?? (ofSessions[index % this.setup.users] as Buckets);
       const key = `key-${index}`;
       if (work === "reads") return tally.read(() => registers.get(key), VALUE);
       return tally.time(() =>
@@ -98,9 +103,17 @@ class Users {
     const user = ((this.visits[lane] ?? 0) + 1) % USERS_PER_LANE;
     this.visits[lane] = user;
     let token = "";
+    const cookies: string[] = [];
     const request = async <Result>(work: (bucket: Buckets["registers"]) => Promise<Result>) => {
       const server = this.servers[randomInt(this.servers.length)] as MurmurClient;
-      if (way !== "session") return work(server.bucket("registers", { consistency: way }));
+      if (isLevel(way)) return work(server.bucket("registers", { consistency: way }));
+      if (way === "session of writes") {
+        const session = server.session(cookies, OF_WRITES);
+        const result = await work(session.bucket("registers"));
+        const cookie = session.cookie();
+        if (cookie !== undefined) cookies.push(cookie.value);
+        return result;
+      }
       const session = server.session(token);
       const result = await work(session.bucket("registers"));
       token = session.token();
@@ -115,6 +128,10 @@ class Users {
       if (isOver()) return;
     }
   }
+}
+
+function isLevel(way: Way): boolean {
+  return way === "ONE" || way === "QUORUM";
 }
 
 function bucketsOf(source: Pick<Session, "bucket">, consistency?: string): Buckets {

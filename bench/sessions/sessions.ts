@@ -22,16 +22,16 @@ const DISTANCE_MS = 40;
 const USERS = 250;
 const KEYS_PER_USER = 4;
 const LANES = 16;
-/** Twenty arms with rounds of the usual length would take over five minutes. */
+/** So many arms with rounds of the usual length would take over five minutes. */
 const ROUND_SECONDS = 3;
 const DATACENTERS = ["dc1", "dc2"];
 
 const WORKS: Readonly<Record<Work, { readonly name: string; readonly ways: readonly Way[] }>> = {
-  reads: { name: "reads", ways: ["ONE", "session", "QUORUM"] },
+  reads: { name: "reads", ways: ["ONE", "session", "session of writes", "QUORUM"] },
   puts: { name: "puts of a register", ways: ["ONE", "session"] },
   additions: { name: "additions to a set", ways: ["ONE", "session"] },
   // It is the last, because its lag stays.
-  "read-back": { name: "write and read back", ways: ["ONE", "session", "QUORUM"] },
+  "read-back": { name: "write and read back", ways: ["ONE", "session", "session of writes", "QUORUM"] },
 };
 
 interface Site {
@@ -98,6 +98,7 @@ export async function run(options: BenchOptions): Promise<Result> {
       `A closed loop of ${LANES} calls through MurmurClient. A datacenter has three nodes with every key, and they wait for fsync. Two are ${DISTANCE_MS} ms apart, one way.`,
       `Reads, puts and additions: ${users} lasting sessions in the first datacenter, each with ${KEYS_PER_USER} keys that it has written.`,
       `Write and read back: each session has ${KEYS_PER_USER} keys. Each call goes to a random node, or a random datacenter, and takes the session from its token. The p99 is that of the reads.`,
+      "A session of writes has `remember: 'writes'`, so it writes at QUORUM. To read back, it joins the cookies of its saves.",
       `In one datacenter, one node then sends all its messages ${LAG_MS} ms late.`,
       `${rounds.count} alternating rounds of ${rounds.roundMs} ms, after ${(rounds.patience * NODE_WARM_UP_MS) / 1000} s of warm-up; median (least - most). A ratio is of neighbouring rounds.`,
       ...staleNotes,
