@@ -67,7 +67,7 @@ export const PROBLEMS = {
    * docs/reference/configuration.md.
    */
   unavailable: { status: 503, title: "Too few replicas are reachable" },
-  /** What a session has seen is on none of the replicas that have answered. Nothing was written. See docs/consistency.md. */
+  /** What a session has seen is on none of the replicas that have answered. Nothing was written. See docs/sessions.md. */
   behind: { status: 503, title: "The reachable replicas are behind this session" },
   /** Too many replicas have refused the request. */
   failed: { status: 503, title: "Too many replicas refused" },

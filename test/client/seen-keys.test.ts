@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { contextText } from "../../src/api/value-json.js";
-import { SeenKeys } from "../../src/client/sessions/seen-keys.js";
+import { SeenKeys, type SessionKind } from "../../src/client/sessions/seen-keys.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT, includes } from "../../src/core/crdt/causal-context.js";
 import {
   ALL_OWNERS,
@@ -20,9 +20,9 @@ const HOUR_MS = 3_600_000;
 const at = (key: number) => ({ bucket: "b", key: `key ${key}` });
 const stamped = (timeUs: number, actor = 1n) => seenText(contextUpTo({ timeUs, actor }));
 
-function sessions(keysMax?: number) {
+function sessions(keysMax?: number, kind?: SessionKind) {
   const clock = { nowMs: 1_800_000_000_000 };
-  return { clock, open: (token = "", ttlMs = HOUR_MS) => new SeenKeys(token, ttlMs, () => clock.nowMs, keysMax) };
+  return { clock, open: (token = "", ttlMs = HOUR_MS) => new SeenKeys(token, ttlMs, () => clock.nowMs, keysMax, kind) };
 }
 
 function use(keys: SeenKeys, from: number, to: number): void {
@@ -120,4 +120,63 @@ test("the context of a register gives the text that a node would have answered",
     const text = contextText({ bucket: "b", key: Uint8Array.of(1) }, context);
     assert.equal(seenTextOfRegister(text), seenText(context));
   }
+});
+
+/** Release 0.5.0 has made it: key 0 has overflowed, and key 1 is in it. */
+const TOKEN_OF_0_5 = `AQGA_czEsTQ${"A".repeat(611)}E${"A".repeat(72)}QD_QXLBz7gP3MxLE0EwQAAQAAAAAAAAACAAAAAAAAAAFCyfOq`;
+
+test("a token of 0.5.0 opens, and has the levels of the session that opens it", () => {
+  for (const kind of ["any", "quorum", "writes"] as const) {
+    const { open } = sessions(undefined, kind);
+    const keys = open(open(TOKEN_OF_0_5).token());
+    assert.deepEqual(
+      [0, 1, 2].map((key) => keys.begin(at(key)).seen),
+      [ALL_OWNERS_TEXT, stamped(2), ""],
+    );
+    assert.equal(keys.begin(at(0)).isOnQuorum, kind !== "any");
+  }
+});
+
+test("tokens keep to their lengths with all their filters", () => {
+  for (const [kind, lengthMax] of [
+    ["any", 2800],
+    ["writes", 1024],
+  ] as const) {
+    const { clock, open } = sessions(undefined, kind);
+    const keys = open();
+    for (let key = 0; key < 400; key++) {
+      clock.nowMs += HOUR_MS / 250;
+      keys.begin(at(key)).onAnswered(stamped(key + 1), kind === "writes" || key % 2 === 0);
+    }
+    const { length } = keys.token();
+    assert.ok(length > 0.9 * lengthMax && length <= lengthMax, `${kind}: ${length}`);
+  }
+});
+
+test("joined tokens have all that each had, and claim a quorum only for what was on one", () => {
+  const answer = fc.record({ key: fc.nat(5), isOnQuorum: fc.boolean() });
+  const ofSession = fc.uniqueArray(answer, { selector: ({ key }) => key });
+  const property = fc.property(fc.array(ofSession, { maxLength: 4 }), (all) => {
+    const { open } = sessions(3);
+    const joined = open();
+    for (const [index, answers] of all.entries()) {
+      const keys = open();
+      for (const { key, isOnQuorum } of answers)
+        keys.begin(at(key)).onAnswered(stamped(1, BigInt(index + 1)), isOnQuorum);
+      joined.join(keys.token());
+    }
+
+    for (const [index, answers] of all.entries()) {
+      for (const { key } of answers) {
+        const call = open(joined.token()).begin(at(key));
+        const seen = parseSeen(call.seen) as Seen;
+        assert.ok(seen === ALL_OWNERS || includes(seen, contextUpTo({ timeUs: 1, actor: BigInt(index + 1) })));
+        assert.equal(
+          call.isOnQuorum,
+          all.flat().every((each) => each.key !== key || each.isOnQuorum),
+        );
+      }
+    }
+  });
+  fc.assert(property, { numRuns: 60 });
 });

@@ -1,15 +1,23 @@
 /** Sessions through the client and over HTTP, at a real node. core/coordinator/sessions.test.ts has stale replicas. */
+
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { z } from "zod";
+import { MurmurClient } from "../../src/client/client.js";
+import { SeenKeys } from "../../src/client/sessions/seen-keys.js";
+import { CALL_START } from "../../src/client/tracing/channels.js";
+import type { TracedCall } from "../../src/client/tracing/types.js";
 import { happens, pick, SeededRandom } from "../../src/util/seeded-random.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
+import { PATIENCE_MS } from "../patience.js";
 
 let node: OneNode;
 before(async () => {
   const types = ["counter", "set", "map", "row", "siblings", "redis"].map((type) => `${type}: { type: ${type} }`);
-  node = await startOneNode(`buckets: { ${types.join(", ")}, agreed: { writes: agreed } }`);
+  node = await startOneNode(
+    `buckets: { ${types.join(", ")}, agreed: { writes: agreed }, declared: { consistency: { write: QUORUM } } }`,
+  );
 });
 after(() => node.stop());
 
@@ -136,4 +144,68 @@ test("over HTTP each answer has the next value of seen, which is no context", as
   const wrong = [put.headers.get("murmur-context"), seen.slice(0, -1), "%20", `${seen}&seen=`, "B".repeat(2000)];
   for (const text of wrong) assert.equal((await fetch(`${url}?seen=${text}`)).status, 400, String(text));
   assert.equal((await fetch(url, { method: "PUT", body: "1", headers: { "murmur-context": seen } })).status, 400);
+});
+
+const WRITES = { remember: "writes" } as const;
+
+test("a session of writes sends its writes and lists at QUORUM, whatever the level of the client", async (context) => {
+  const db = new MurmurClient({ nodes: [node.url], consistency: "ONE", timeoutMs: PATIENCE_MS });
+  const levels: unknown[] = [];
+  const onStart = (call: unknown) => (call as TracedCall).bucket === "row" && levels.push((call as TracedCall).level);
+  CALL_START.subscribe(onStart);
+  context.after(() => CALL_START.unsubscribe(onStart));
+  context.after(() => db.close());
+
+  const row = db.session(null, WRITES).bucket("row");
+  await row.put("levels", 1, { sort: "1" });
+  await row.range("levels");
+  await row.getMany([{ key: "levels", sort: "1" }]);
+  await row.get("levels", { sort: "1" });
+  assert.deepEqual(levels, ["QUORUM", "QUORUM", "QUORUM", "ONE"]);
+
+  await assert.rejects(
+    row.put("levels", 2, { sort: "1", w: "ONE" }),
+    /writes at QUORUM, EACH_QUORUM or ALL, not at "ONE"/,
+  );
+  assert.throws(
+    () => db.session(null, { remember: "reads" as never }),
+    /remember takes 'all' or 'writes', not "reads"/,
+  );
+  assert.throws(() => db.session(["damaged"]), /the token is not valid/);
+});
+
+test("bursts of 80 overlapping saves keep every write, and the cookies within the 8 KB of nginx", async () => {
+  const jar = new Map<string, string>();
+  for (const burst of [1, 2]) {
+    const keys = Array.from({ length: 80 }, (_, index) => `${burst}-${index}`);
+    const sent = [...jar.values()];
+    for (const key of keys) {
+      const session = node.db.session(sent, WRITES);
+      await session.bucket("bursts").put(key, 1);
+      const { name, value } = session.cookie() ?? assert.fail("a save sets a cookie");
+      jar.set(name, value);
+    }
+
+    assert.ok([...jar].map((pair) => pair.join("=")).join("; ").length < 6000);
+    const joined = new SeenKeys(node.db.session([...jar.values()], WRITES).token(), 1000, Date.now);
+    for (const key of keys) assert.notEqual(joined.begin({ bucket: "bursts", key }).seen, "");
+  }
+});
+
+test("a session warns once where it lowers a level that the bucket declares, even the default one", async (context) => {
+  await node.db.createBucket("created", { consistency: { write: "QUORUM" } });
+  await node.db.createBucket("inheriting");
+  const warned = context.mock.method(process, "emitWarning", () => {});
+  const db = new MurmurClient({ nodes: [node.url], timeoutMs: PATIENCE_MS });
+  context.after(() => db.close());
+  const buckets = () =>
+    warned.mock.calls.map((call) => /the bucket (\w+) declares/.exec(String(call.arguments[0]))?.[1]);
+
+  await db.session().bucket("declared").put("k", 1);
+  await eventually(() => buckets().length > 0);
+  await db.session(null, WRITES).bucket("created").put("k", 1);
+  await db.session(null, { w: "ONE" }).bucket("created").put("k", 1);
+  assert.deepEqual(buckets(), ["declared"]);
+  for (const name of ["declared", "inheriting", "siblings", "created"]) await db.session().bucket(name).put("k", 1);
+  assert.deepEqual(buckets(), ["declared", "created"]);
 });
