@@ -59,19 +59,21 @@ export function checkFields(
 
 export function checkedStamp(stamp: number): number {
   if (Number.isSafeInteger(stamp) && stamp > 0) return stamp;
-  throw badRequest(`stamp is a whole number of microseconds since 1970, such as Date.now() * 1000, not ${stamp}`);
+  throw badRequest(
+    `stamp is a whole number of microseconds since 1970, such as Date.now() * 1000, not ${shown(stamp)}`,
+  );
 }
 
 export function checkedTimeout(timeoutMs: number): number {
   if (!(Number.isFinite(timeoutMs) && timeoutMs > 0)) {
-    throw badRequest(`timeoutMs is a positive number of milliseconds, not ${timeoutMs}`);
+    throw badRequest(`timeoutMs is a positive number of milliseconds, not ${shown(timeoutMs)}`);
   }
   return checkedTimer("timeoutMs", timeoutMs);
 }
 
 export function checkedTimer(name: string, delayMs: number): number {
   if (delayMs <= TIMER_MS_MAX) return delayMs;
-  throw badRequest(`${name} is at most ${TIMER_MS_MAX}, the longest that a timer can wait, not ${delayMs}`);
+  throw badRequest(`${name} is at most ${TIMER_MS_MAX}, the longest that a timer can wait, not ${shown(delayMs)}`);
 }
 
 /** The longest delay of a hedge that is sent to a node. No request lasts as long. */

@@ -1,9 +1,11 @@
 /**
  * Checks of the options of `new MurmurClient`. Those of the addresses are in addresses.ts.
  */
+
 import { nearestName } from "../util/text.js";
 import { type Authorize, checkedTimer } from "./arguments.js";
 import { badRequest } from "./errors.js";
+import { shown } from "./json.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
 import type { MurmurClientOptions } from "./options.js";
 
@@ -17,7 +19,7 @@ export function withHeaders(authorize: Authorize, headersFor: MurmurClientOption
 
 export function checkedWindow(coalesceMs = 0): number {
   if (coalesceMs >= 0 && coalesceMs <= COALESCE_MS_MAX) return coalesceMs;
-  throw badRequest(`coalesceMs is a number of milliseconds from 0 to ${COALESCE_MS_MAX}, not ${coalesceMs}`);
+  throw badRequest(`coalesceMs is a number of milliseconds from 0 to ${COALESCE_MS_MAX}, not ${shown(coalesceMs)}`);
 }
 
 export function checkedLimits(limits: MurmurClientOptions["limits"] = {}): ClientLimits {
@@ -29,7 +31,7 @@ export function checkedLimits(limits: MurmurClientOptions["limits"] = {}): Clien
     }
     const least = AT_LEAST_ONE.has(name) ? 1 : 0;
     if (!Number.isFinite(value) || value < least) {
-      throw badRequest(`limits.${name} is a number from ${least}, not ${value}`);
+      throw badRequest(`limits.${name} is a number from ${least}, not ${shown(value)}`);
     }
     if (/Ms(Max|Min)?$/.test(name)) checkedTimer(`limits.${name}`, value);
   }

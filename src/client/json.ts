@@ -121,6 +121,8 @@ const SHOWN_CHARACTERS_MAX = 200;
 
 /** A wrong argument for the message of an error. It may be anything, such as a bucket in place of its name. */
 export function shown(value: unknown): string {
+  // JSON would show NaN as null.
+  if (typeof value === "number") return String(value);
   try {
     const json = String(JSON.stringify(value));
     if (typeof value === "string" || json.length <= SHOWN_CHARACTERS_MAX) return json;

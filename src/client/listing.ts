@@ -11,6 +11,7 @@ import { askAny, countdown, learnNow } from "./cluster-call.js";
 import { badAnswer, badRequest, errorOf, MurmurError, SiblingsError } from "./errors.js";
 import { type NodePage, PAGE_ITEMS_DEFAULT, pagesToFill } from "./filled-page.js";
 import { type Covers, FunctionScope } from "./function-scope.js";
+import { shown } from "./json.js";
 import { checkOptions, warnOnce } from "./option-checks.js";
 import type {
   Abort,
@@ -350,7 +351,7 @@ export function isSmallLimit(limit: number | undefined): boolean {
 
 export function checkLimit(limit: number | undefined, items: "keys" | "cells" | "items" | "changes"): void {
   if (limit === undefined || (Number.isSafeInteger(limit) && limit > 0)) return;
-  throw badRequest(`limit is a number of ${items} from 1 on, not ${limit}`);
+  throw badRequest(`limit is a number of ${items} from 1 on, not ${shown(limit)}`);
 }
 
 export function checkTexts(texts: Readonly<Record<string, string | undefined>>): void {

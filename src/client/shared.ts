@@ -40,7 +40,7 @@ export interface InSession {
   readonly seen: string | undefined;
   /** Takes the answer to a plain get. */
   onAnswer(answer: HttpAnswer): void;
-  send(request: KeyRequest, bounds: CallBounds): void;
+  send(shared: ClientParts, request: KeyRequest, bounds: CallBounds): void;
 }
 
 export interface ClientParts extends Admission {

@@ -112,7 +112,7 @@ function ownBytes(bytes: Uint8Array): Uint8Array {
 export function checkedAmount(by: number, key?: string): number {
   if (Number.isSafeInteger(by)) return by;
   const where = key === undefined ? "" : ` for ${JSON.stringify(key)}`;
-  throw badRequest(`a counter takes an integer up to ${Number.MAX_SAFE_INTEGER}, not ${String(by)}${where}`);
+  throw badRequest(`a counter takes an integer up to ${Number.MAX_SAFE_INTEGER}, not ${shown(by)}${where}`);
 }
 
 export function listOf(elements: string | readonly string[]): readonly string[] {

@@ -209,3 +209,10 @@ test("a session warns once where it lowers a level that the bucket declares, eve
   for (const name of ["declared", "inheriting", "siblings", "created"]) await db.session().bucket(name).put("k", 1);
   assert.deepEqual(buckets(), ["declared", "created"]);
 });
+
+test("a client that drains finishes a write that has to read its overflowed key first", async () => {
+  const db = new MurmurClient({ nodes: [node.url], timeoutMs: PATIENCE_MS });
+  const bucket = db.session(["damaged"], WRITES).bucket("drained", { schema: z.number().refine(async () => true) });
+  await Promise.all([bucket.put("k", 1), db.close({ drain: true, timeoutMs: PATIENCE_MS })]);
+  assert.equal((await node.db.bucket("drained").get("k")).value, 1);
+});

@@ -104,3 +104,17 @@ test("each write of a value takes expiresAt", async () => {
   const named = db.transact({ writes: [{ bucket: "shop", key: "a", value: 1, expiresAt }] }, { idempotencyKey: "a" });
   await assert.rejects(named, /beside an idempotencyKey, give ttl/);
 });
+
+test("a text that is refused in place of a number is shown in quotes", async () => {
+  const { db } = node;
+  const text = "5000" as never;
+  const calls = [
+    () => db.bucket("notes").get("a", { timeoutMs: text }),
+    () => db.bucket("notes").put("a", 1, { stamp: text }),
+    () => db.bucket("notes").keys({ limit: text }),
+    () => db.bucket("visits").add("a", text),
+    () => db.bucket("visits", { coalesceMs: text }),
+  ];
+  for (const call of calls) await assert.rejects(async () => call(), /not "5000"/, String(call));
+  await assert.rejects(db.bucket("notes").get("a", { timeoutMs: Number.NaN }), /not NaN/);
+});

@@ -1,9 +1,11 @@
 /**
  * How servers learn of each other's changes: by messages on channels, and by reading at intervals.
  */
+
 import { createHash } from "node:crypto";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { badRequest } from "../errors.js";
+import { shown } from "../json.js";
 
 /** The channel of a document. It begins with the bucket, so that a token for that bucket may use it. The hash lets a name have any length. */
 export function channelOf(bucket: string, topic: string, name: string): string {
@@ -37,7 +39,7 @@ export interface PollTimes {
 export function pollTimesOf(pollMs: number | undefined, defaults: PollTimes): PollTimes {
   if (pollMs === undefined || pollMs === null) return defaults;
   if (pollMs >= 1 && pollMs <= TIMER_MS_MAX) return { firstMs: pollMs, idleMs: pollMs };
-  throw badRequest(`pollMs is a number of milliseconds from 1 to ${TIMER_MS_MAX}, not ${pollMs}`);
+  throw badRequest(`pollMs is a number of milliseconds from 1 to ${TIMER_MS_MAX}, not ${shown(pollMs)}`);
 }
 
 /** Reads a document at intervals, in case a message was lost. It does not keep the process alive. */

@@ -10,7 +10,7 @@ import { countdown } from "../cluster-call.js";
 import type { HttpAnswer } from "../connection/messages.js";
 import { MurmurError } from "../errors.js";
 import { IF_ABSENT, type KeyRequest, sendKeyRequest } from "../key-request.js";
-import type { CallBounds } from "../operation.js";
+import { type CallBounds, isPatient } from "../operation.js";
 import type { Consistency } from "../options.js";
 import { isTransient } from "../retry.js";
 import type { ClientParts, InSession } from "../shared.js";
@@ -21,7 +21,6 @@ export class SessionRequest implements InSession {
   readonly seen: string | undefined;
 
   constructor(
-    private readonly shared: ClientParts,
     private readonly call: SessionCall,
     private level: Consistency | undefined,
     private readonly onSeen: (seen: string, isAtQuorum: boolean, isReset: boolean) => void,
@@ -33,13 +32,13 @@ export class SessionRequest implements InSession {
     this.onSeen(seenIn(answer), isQuorum(this.level), answer.headers["murmur-reset"] !== undefined);
   }
 
-  send(request: KeyRequest, bounds: CallBounds): void {
-    const leftMs = countdown(this.shared, bounds.timeoutMs);
-    const rest = (): CallBounds => ({ timeoutMs: leftMs(), signal: bounds.signal });
+  send(shared: ClientParts, request: KeyRequest, bounds: CallBounds): void {
+    const leftMs = countdown(shared, bounds.timeoutMs);
+    const rest = (): CallBounds => ({ timeoutMs: leftMs(), signal: bounds.signal, isPatient: isPatient(bounds) });
     if (this.seen === undefined) {
       const isOwnQuorumRead = request.method === "GET" && (isOne(this.level) || isQuorum(this.level));
-      if (isOwnQuorumRead) this.sendWith(undefined, request, bounds);
-      else this.sendAfterQuorumRead(request, bounds, rest, request.onFailed);
+      if (isOwnQuorumRead) this.sendWith(shared, undefined, request, bounds);
+      else this.sendAfterQuorumRead(shared, request, bounds, rest, request.onFailed);
       return;
     }
 
@@ -50,27 +49,27 @@ export class SessionRequest implements InSession {
       const onNoQuorum = (next: unknown) =>
         request.onFailed(next instanceof MurmurError && isTransient(next) ? error : next);
       try {
-        this.sendAfterQuorumRead(request, rest(), rest, onNoQuorum);
+        this.sendAfterQuorumRead(asBegun(shared), request, rest(), rest, onNoQuorum);
       } catch (refusal) {
         request.onFailed(refusal);
       }
     };
-    this.sendWith(this.seen, { ...request, onFailed }, bounds);
+    this.sendWith(shared, this.seen, { ...request, onFailed }, bounds);
   }
 
   /** Learns what a quorum has of the key, and sends the request as if the session had seen that. */
   private sendAfterQuorumRead(
+    shared: ClientParts,
     request: KeyRequest,
     bounds: CallBounds,
     rest: () => CallBounds,
     onFailed: KeyRequest["onFailed"],
   ): void {
-    const { shared } = this;
     const { address } = request;
     const onAnswer = (answer: HttpAnswer): void => {
       const found = seenIn(answer);
       const isReset = lacks(found, this.call.seen, shared.knownNodes.typeOf(address.bucket) === "register");
-      this.sendWith(found === ALL_OWNERS_TEXT ? undefined : found, request, rest(), isReset);
+      this.sendWith(asBegun(shared), found === ALL_OWNERS_TEXT ? undefined : found, request, rest(), isReset);
     };
     const read = { method: "GET", level: "QUORUM", query: "", headers: IF_ABSENT, body: undefined } as const;
     const attempts = { mayHedge: shared.mayHedge, isIdempotent: false, clock: undefined };
@@ -78,7 +77,13 @@ export class SessionRequest implements InSession {
   }
 
   /** Without `seen`, the request itself goes to a quorum. */
-  private sendWith(seen: string | undefined, request: KeyRequest, bounds: CallBounds, isReset = false): void {
+  private sendWith(
+    shared: ClientParts,
+    seen: string | undefined,
+    request: KeyRequest,
+    bounds: CallBounds,
+    isReset = false,
+  ): void {
     if (seen === undefined && isOne(this.level)) this.level = "QUORUM";
     const onAnswer = (given: HttpAnswer, node: string): void => {
       const answer = isReset ? { ...given, headers: { ...given.headers, "murmur-reset": "true" } } : given;
@@ -86,8 +91,13 @@ export class SessionRequest implements InSession {
       request.onAnswer(answer, node);
     };
     const sent = seen ?? (isQuorum(this.level) ? "" : ALL_OWNERS_TEXT);
-    sendKeyRequest(this.shared, { ...request, level: this.level, onAnswer }, bounds, sent);
+    sendKeyRequest(shared, { ...request, level: this.level, onAnswer }, bounds, sent);
   }
+}
+
+/** A client that drains still sends the further requests of a call. */
+function asBegun(shared: ClientParts): ClientParts {
+  return { ...shared, isBegun: true };
 }
 
 /** A direct answer has no `Murmur-Seen`, and is given only if its context is all that the session has now seen. */

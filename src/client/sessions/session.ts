@@ -117,7 +117,7 @@ export class ClientSession implements WritesSession {
     }
 
     const call = this.keys.begin(address);
-    return new SessionRequest(shared, call, named ?? ownLevel, (seen, isAtQuorum, isReset) => {
+    return new SessionRequest(call, named ?? ownLevel, (seen, isAtQuorum, isReset) => {
       // A read brings all that it returns to its replicas. A write may bring them only its own change.
       if (isWrite || !isOfWrites) call.onAnswered(seen, isAtQuorum && (!isWrite || call.isOnQuorum));
       else if (isReset) call.onAnswered(seen, true);

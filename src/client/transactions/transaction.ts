@@ -2,12 +2,14 @@
  * `db.transaction`: optimistic concurrency control. The function holds no lock. Its writes are collected, and the versions
  * that it has read become the conditions of one request. If one of them has changed, the function runs again.
  */
+
 import { withFields } from "../../util/with-fields.js";
 import { checkFields } from "../arguments.js";
 import { bucketNameOf } from "../bucket-objects.js";
 import { type CallTurn, withTurn } from "../call-turns.js";
 import { badRequest, MurmurError } from "../errors.js";
 import { coveringKeys, FunctionScope } from "../function-scope.js";
+import { shown } from "../json.js";
 import type { CallBounds } from "../operation.js";
 import type { Bucket, KeyOrCell } from "../options.js";
 import { SchemaBucket } from "../schema.js";
@@ -52,7 +54,7 @@ async function runUntilCommitted<Result>(
   checkFields("the options of transaction", options, ["timeoutMs", "signal", "runsMax"]);
   const { runsMax = RUNS_MAX, timeoutMs, signal } = options;
   if (typeof runsMax !== "number" || !(runsMax >= 1))
-    throw badRequest(`runsMax is a number from 1, not ${String(runsMax)}`);
+    throw badRequest(`runsMax is a number from 1, not ${shown(runsMax)}`);
   if (signal?.aborted) throw signal.reason;
   return await withTurn(shared, options, async (turn) => {
     let expected: readonly TransactionKey[] = [];
