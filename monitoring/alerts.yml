@@ -134,6 +134,21 @@ groups:
           summary: 'Tombstones and expired values have grown for a day at {{ $labels.instance }}; the cause is {{ $labels.cause }}'
           description: '`murmur status` says what holds up their collection, and what helps: docs/operations.md.'
 
+      - alert: MurmurRecordsShelved
+        expr: murmur_shelved_records > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has records on its shelf, which no request can read'
+          description: '`murmur shelf list` shows their buckets. Export what you need, and discard the rest: docs/shelf.md.'
+
+      - alert: MurmurBucketMisconfigured
+        expr: murmur_misconfigured_buckets > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} refuses requests for a bucket, because its cluster file contradicts the data'
+          description: '`murmur status` names both definitions and the remedy: docs/buckets.md.'
+
       # Programs expect some errors, such as NOSCRIPT. These codes are no fault of theirs.
       - alert: MurmurRedisCommandsFail
         expr: |

@@ -65,7 +65,7 @@ test("every limit has a unit, a reason, a default within its range, and code tha
   for (const [name, { value, least, most, reason }] of Object.entries(LIMITS)) {
     assert.match(
       name,
-      /(Bytes|Ids|Ms|Rows|Ranges|Blocks|Threads|Tokens|Items|Keys|Peers|Factor|connections|siblings(Warn)?|Listeners|Leaves|Percent|Pending)(Max|Min)?$/,
+      /(Buckets|Bytes|Ids|Ms|Rows|Ranges|Blocks|Threads|Tokens|Items|Keys|Peers|Factor|connections|siblings(Warn)?|Listeners|Leaves|Percent|Pending)(Max|Min)?$/,
       `${name}: the unit comes last, but for Max and Min`,
     );
     assert.ok(least <= value && value <= most, `${name}: the default lies outside its own range`);

@@ -82,6 +82,7 @@ export const ABILITIES = [
   "folded-sums", // merges in which the sums of the state that has forgotten more ids count (core/crdt/idempotency.ts)
   "further-changes", // the field `further` of an update
   "gathered-rounds", // replies to a `prepare` of several rows that leave out the answers which do not fit
+  "holdings", // reports of what a node holds of a bucket, and connections in spite of disputed buckets
   "id-pages", // pages with the older ids of busy agreed cells (core/crdt/id-page.ts)
   "indexes", // secondary indexes
   "log", // core/rpc/log-messages.ts

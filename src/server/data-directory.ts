@@ -1,15 +1,16 @@
 /**
- * The checks of a data directory at the start of a node: the layout, the buckets and the cluster must be those with
+ * The checks of a data directory at the start of a node: the layout and the cluster must be those with
  * which the data was stored.
  */
 
 import { readStateRecord } from "../core/cluster-log/records.js";
-import type { ClusterState } from "../core/cluster-log/state.js";
-import { type ClusterConfig, latticeNameOf } from "../core/config/cluster.js";
+import type { ClusterConfig } from "../core/config/cluster.js";
 import { rulesText } from "../core/membership/shared-settings.js";
-import { asAtFirst, contradictions, isMade, type StartRefusal } from "../core/node/live-config.js";
+import { definitionsOf } from "../core/node/bucket-definitions.js";
 import { type Storage, StorageDamage, type Write } from "../core/ports.js";
 import { ownKey, ownRecord, readOwnRecord, SPACE } from "../core/replica/rows.js";
+import { WHOLE_SHELF } from "../core/replica/shelf-records.js";
+import { storedBuckets } from "../core/replica/stored-buckets.js";
 import {
   computeLayout,
   decodeLayout,
@@ -19,13 +20,20 @@ import {
   type Layout,
   type LayoutSpec,
 } from "../core/ring/layout.js";
-import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
+import { layoutSpecOf } from "../core/ring/ring.js";
 import { equalBytes, MalformedBytes, utf8 } from "../util/bytes.js";
 import { hiddenRedisKeys } from "./hidden-redis-keys.js";
 import { presentBuckets } from "./present-buckets.js";
 import { knownRemoval } from "./removal.js";
 
 const RECORD_KEY = ownKey("layout");
+
+/** A reason why a node does not start with a cluster file, or does not serve a bucket. */
+export interface StartRefusal {
+  /** The keys that lead to the setting in the file, such as `["buckets", "carts"]`. */
+  readonly at: readonly (string | number)[];
+  readonly sentence: string;
+}
 
 type Readable = Pick<Storage, "durable" | "scan">;
 
@@ -42,7 +50,7 @@ export function startRefusals(storage: Readable, file: ClusterConfig, id: string
   const config = asStored(storage, file);
   const opened = checkedLayout(storage, layoutSpecOf(config));
   if (opened === undefined) return [];
-  return opened.ok ? bucketMismatches(storage, config, opened.layout) : [{ at: ofNode, sentence: opened.message }];
+  return opened.ok ? settingMismatches(storage, config, opened.layout) : [{ at: ofNode, sentence: opened.message }];
 }
 
 export type OpenedLayout =
@@ -94,9 +102,12 @@ export function putFirstLayout(layout: Layout): Write {
 
 /** Deletes all that a store without rows has noted under another layout, such as its ready partitions. */
 export function forgetLayout(storage: Storage): Write[] {
-  const spaces = (first: number, end: number) =>
-    storage.scan(Uint8Array.of(first), Uint8Array.of(end), Number.MAX_SAFE_INTEGER);
-  const all = [...spaces(SPACE.self, SPACE.log), ...spaces(SPACE.journals, Math.max(...Object.values(SPACE)) + 1)];
+  const between = (from: Uint8Array, to: Uint8Array) => storage.scan(from, to, Number.MAX_SAFE_INTEGER);
+  const all = [
+    ...between(Uint8Array.of(SPACE.self), WHOLE_SHELF.from),
+    ...between(WHOLE_SHELF.to, Uint8Array.of(SPACE.log)),
+    ...between(Uint8Array.of(SPACE.journals), Uint8Array.of(Math.max(...Object.values(SPACE)) + 1)),
+  ];
   const isKept = (key: Uint8Array) => equalBytes(key, NAME_KEY) || equalBytes(key, SPELLED_KEY);
   return all.flatMap(({ key }) => (isKept(key) ? [] : { key, value: undefined }));
 }
@@ -128,7 +139,8 @@ export function noteSpelling(storage: Storage): void {
 }
 
 /**
- * Says why a node with this cluster file would refuse the store, or returns undefined if they fit. Nothing is written.
+ * Says why a node with this cluster file would refuse the store or one of its buckets, or returns undefined if they
+ * fit. Nothing is written.
  */
 export function storeMismatch(storage: Readable, file: ClusterConfig): string | undefined {
   const config = asStored(storage, file);
@@ -138,19 +150,27 @@ export function storeMismatch(storage: Readable, file: ClusterConfig): string | 
   const hasLog = readStateRecord(storage) !== undefined;
   return (
     (hasLog ? undefined : describeDifference(layout, layoutSpecOf(config))) ??
-    bucketMismatches(storage, config, layout)[0]?.sentence
+    [...settingMismatches(storage, config, layout), ...misconfiguredBuckets(storage, file)][0]?.sentence
   );
 }
 
-/** Says where the buckets of a cluster file do not fit the stored rows or the cluster log. */
-function bucketMismatches(storage: Readable, file: ClusterConfig, first: Layout): StartRefusal[] {
-  const state = readStateRecord(storage)?.state;
+/** Says where the settings of the whole cluster do not fit the stored rows. */
+function settingMismatches(storage: Readable, file: ClusterConfig, first: Layout): StartRefusal[] {
+  if (file.partitions !== first.partitions) {
+    const sentence = `the cluster has ${first.partitions} partitions, and the cluster file says ${file.partitions}: set it back`;
+    return [{ at: ["partitions"], sentence }];
+  }
   const hidden = hiddenRedisKeys(storage, file);
-  return [
-    ...(state === undefined ? [] : contradictions(file, first, state)),
-    ...(hidden === undefined ? [] : [{ at: ["redis", "keys"], sentence: hidden }]),
-    ...changedBuckets(storage, asAtFirst(file, first, state), first, state),
-  ];
+  return hidden === undefined ? [] : [{ at: ["redis", "keys"], sentence: hidden }];
+}
+
+/** The buckets for which a node with this store and this cluster file would start, but coordinate no requests. */
+export function misconfiguredBuckets(storage: Readable, file: ClusterConfig): StartRefusal[] {
+  const first = storedLayout(storage);
+  if (first === undefined || first === "damaged") return [];
+  const state = readStateRecord(storage)?.state;
+  const { misconfigured } = definitionsOf(asStored(storage, file), first, state, storedBuckets(storage));
+  return [...misconfigured].map(([name, sentence]) => ({ at: ["buckets", name], sentence }));
 }
 
 /** The first layout of the cluster, as the store has it. */
@@ -162,37 +182,6 @@ export function storedLayout(storage: Pick<Storage, "durable">): Layout | "damag
     if (error instanceof StorageDamage || error instanceof MalformedBytes) return "damaged";
     throw error;
   }
-}
-
-/**
- * Compares the type and the replication of buckets with those of their stored rows. Returns a refusal for each
- * bucket whose rows could not be read or found any more.
- */
-export function changedBuckets(
-  storage: Readable,
-  config: ClusterConfig,
-  { placements }: Layout,
-  state?: ClusterState,
-): StartRefusal[] {
-  return presentBuckets(storage).flatMap(({ bucket, type, placement }) => {
-    // No file changes the type of such a bucket. The node removes the rows that do not fit: see bucket-purge.ts.
-    const logged = state?.buckets.get(bucket);
-    if (isMade(logged) && logged.placement === placement) return [];
-    const declared = config.buckets.get(bucket) ?? config.defaults;
-    const stored = placements[placement]?.replication ?? declared.replication;
-    const was = `${inWordsOfFile(type)} with replication ${replicationText(stored)}`;
-    const lattice = latticeNameOf(declared);
-    const declaredType = inWordsOfFile(declared.cells === undefined ? lattice : `${declared.type} of ${lattice}`);
-    const is = `${declaredType} with replication ${replicationText(declared.replication)}`;
-    if (was === is) return [];
-    const sentence = `bucket ${bucket} was stored as ${was}, and the cluster file says ${is}: set it back, or use a new bucket; the line may change after this node has run through \`murmur bucket drop ${bucket}\`, which deletes the keys`;
-    return { at: ["buckets", bucket], sentence };
-  });
-}
-
-/** Agreed registers are stored in another way than others, though both have the type `register` in the cluster file. */
-function inWordsOfFile(type: string): string {
-  return type.replace(/\bagreed$/, "register, writes: agreed,");
 }
 
 const RULES_KEY = ownKey("redis-rules");

@@ -6,6 +6,7 @@
  * (joining.ts), the answers of the peers (which may refuse it), the node itself, the HTTP port, and then a short wait until the node is ready. If a step fails,
  * everything opened before it is closed again.
  */
+
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { readStateRecord, type StateRecord } from "../core/cluster-log/records.js";
@@ -19,13 +20,13 @@ import {
 import type { Limits } from "../core/config/limits.js";
 import { PeerSettings } from "../core/membership/peer-settings.js";
 import type { CommonAbilities } from "../core/membership/redis-peers.js";
-import { sharedSettingsOf } from "../core/membership/shared-settings.js";
-import { asAnnounced, peersOf, wishOf } from "../core/node/live-config.js";
+import { LiveConfig, peersOf, wishOf } from "../core/node/live-config.js";
 import { Node } from "../core/node/node.js";
 import type { Clock, Log, NodeId, Random, Storage, Transport, World } from "../core/ports.js";
 import { lastEndOf } from "../core/replica/hybrid-clock.js";
 import { requiredAbilitiesIn } from "../core/replica/required-abilities.js";
 import { holdsRows } from "../core/replica/rows.js";
+import { storedBuckets } from "../core/replica/stored-buckets.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
 import { fileSettingsOf } from "./cluster-file/file-settings.js";
@@ -274,16 +275,21 @@ class Starting {
     const record = readStateRecord(storage);
     const wish = record && wishOf(config, layout, record.state);
     if (wish !== undefined) log.warn(wish);
-    const announced = asAnnounced(config, layout, record?.state);
-    const peerSettings = new PeerSettings(node.id, sharedSettingsOf(announced, node, config), log, () =>
-      this.onOtherLayout(),
-    );
+    const live = new LiveConfig(config, layout, node.id, undefined);
+    live.follow(record?.state, storedBuckets(storage));
+    const peerSettings = new PeerSettings(node.id, live.sharedSettings(node), log, () => this.onOtherLayout());
     for (const ability of requiredAbilitiesIn(storage)) peerSettings.requiredAbilities.add(ability);
     const isAsking = mayAsk && record === undefined;
     this.announce(peerSettings, node, record, isAsking);
     const common = openCommonAbilities(storage, peerSettings);
     const peers = peersOf(config, record?.state);
-    const options = { self: node.id, bind: node.bind, port: node.peer, peers, facts: factsOf(announced, layout) };
+    const options = {
+      self: node.id,
+      bind: node.bind,
+      port: node.peer,
+      peers,
+      facts: factsOf(live.announced(), layout),
+    };
     const shared = { secret: config.security.secret, security, limits, clock, random, log, meter };
     const onVerdict = (refusal: Refusal) => this.onVerdict(refusal);
     const transport = TcpTransport.listen({ ...options, ...shared, peerSettings, onVerdict }, (error) => {
@@ -355,6 +361,7 @@ class Starting {
       common,
       hasLog: true,
       onState,
+      onRedefined: () => tcp.announce(),
       onFatal: (message: string) => this.onFatal(message),
       storeFacts: () => reports.storeFacts(),
       answerSurvey: (question) => http.answerSurvey(question),

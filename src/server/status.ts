@@ -75,7 +75,7 @@ export function reportsOf(localNode: Node, config: ClusterConfig, host: Host): N
     const { all, tag: bucketsTag } = buckets();
     const status = clusterStatus(localNode, config, self, host, performance.now() - startedMs, missingCopies());
     if (known !== undefined) return { ...status, buckets: buckets().changedSince(known), bucketsTag };
-    const storedBuckets = shortList(localNode.storedBuckets());
+    const storedBuckets = shortList(localNode);
     return { ...status, differences: differencesAt(localNode), buckets: all, bucketsTag, storedBuckets };
   };
   return {
@@ -137,7 +137,7 @@ function storeFacts(localNode: Node, host: Host, missingCopies: readonly Missing
   return {
     bytes,
     freeBytes: host.roomBytes(),
-    buckets: shortList(localNode.storedBuckets()),
+    buckets: shortList(localNode),
     disk: host.disk(),
     clockMs,
     refusing,
@@ -201,6 +201,7 @@ function clusterStatus(
     incarnation,
     refusing,
     deadRecordGrowth: localNode.deadRecordGrowth(),
+    ...bucketTroubles(localNode),
     dataLoss: dataLoss.partitions === 0 ? undefined : dataLoss,
     missingCopies: missingCopies.length === 0 ? undefined : missingCopies,
     nodes: placedMembers(localNode, config).map((node) => nodeStatus(localNode, node, config.security)),
@@ -221,11 +222,22 @@ function differencesAt(localNode: Node): ClusterStatus["differences"] {
   return differences.map(({ node, field, ours, theirs }) => ({ node, field, here: ours, there: theirs }));
 }
 
-/** The most buckets that a report lists. Clients choose the names of buckets, and the answer must stay small. */
-const STORED_BUCKETS_SHOWN = 1000;
+/** Clients choose the names of buckets, and a report must stay small. So a long list is left out, and counts as unknown. */
+function shortList(localNode: Node): readonly string[] | undefined {
+  const names = localNode.storedBuckets();
+  return names === undefined || names.length > localNode.config.limits.storedBucketsShownMax
+    ? undefined
+    : names.toSorted();
+}
 
-function shortList(names: readonly string[] | undefined): readonly string[] | undefined {
-  return names === undefined || names.length > STORED_BUCKETS_SHOWN ? undefined : [...names].sort();
+function bucketTroubles(localNode: Node): Pick<ClusterStatus, "shelvedRecords" | "misconfiguredBuckets"> {
+  const shelved = [...localNode.shelf.counts().values()].reduce((sum, records) => sum + records, 0);
+  const misconfigured = [...localNode.misconfiguredBuckets()].slice(0, DIFFERENCES_SHOWN);
+  return {
+    shelvedRecords: shelved === 0 ? undefined : shelved,
+    misconfiguredBuckets:
+      misconfigured.length === 0 ? undefined : misconfigured.map(([bucket, detail]) => ({ bucket, detail })),
+  };
 }
 
 /** The members in the order of the cluster file, each with the rack and the datacenter that the layout gives it. */

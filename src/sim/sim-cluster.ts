@@ -161,6 +161,7 @@ export class SimCluster {
       onFatal,
       storeFacts: () => "",
       answerSurvey: () => "",
+      onRedefined() {},
     });
     node.running = { member, clock, storage };
     member.start(() => {});

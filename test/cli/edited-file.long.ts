@@ -99,11 +99,18 @@ test("the check foretells a refusal in the words of the start, whether the node 
   for (const [key, settings] of cases) {
     edit(settings);
     foretold.push(await run("config check"));
-    assert.match(foretold.at(-1) as string, new RegExp(`^2 .*cluster.yaml:\\d+:\\d+: ${key}: n1 would not start`, "s"));
+    const verb = key.startsWith("buckets.") ? "serve a bucket" : "start";
+    assert.match(
+      foretold.at(-1) as string,
+      new RegExp(`^2 .*cluster.yaml:\\d+:\\d+: ${key}: n1 would not ${verb}`, "s"),
+    );
   }
-  for (const [index, [, settings]] of cases.entries()) {
+  for (const [index, [key, settings]] of cases.entries()) {
     edit(settings);
-    const refusal = await restart();
+    const ofStart = await restart();
+    assert.equal(ofStart === undefined, key.startsWith("buckets."));
+    const get = () => fetch(`http://127.0.0.1:${port}/v1/${key.replace(".", "/")}/keys/k`);
+    const refusal = ofStart ?? JSON.parse(await (await get()).text()).detail;
     assert.ok(refusal !== undefined && foretold[index]?.includes(refusal), refusal);
     assert.equal(await run("config check"), foretold[index]);
   }

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { BucketConfig } from "../../src/core/config/cluster.js";
 import { EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
-import { changedBuckets } from "../../src/server/data-directory.js";
+import { definitionsOf } from "../../src/core/node/bucket-definitions.js";
+import { storedBuckets } from "../../src/core/replica/stored-buckets.js";
 import { SimCluster } from "../../src/sim/sim-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";
 
@@ -33,7 +34,8 @@ function checked(
   const buckets = new Map(Object.entries(named).map(([name, bucket]) => [name, { ...config.defaults, ...bucket }]));
   const placements = [...layout.placements, { replication: 2 }];
   const changed = { ...config, buckets, defaults: { ...config.defaults, ...others } };
-  return changedBuckets(cluster.storage("n1"), changed, { ...layout, placements })[0]?.sentence;
+  const notes = storedBuckets(cluster.storage("n1"));
+  return [...definitionsOf(changed, { ...layout, placements }, undefined, notes).misconfigured.values()][0];
 }
 
 test("a bucket with rows keeps its type and its replication, whether the file names it or not", () => {

@@ -83,14 +83,18 @@ test("a key that was written while the clock was ahead can be written after the 
   await stopped(node);
 });
 
-test("a file that gives a bucket with rows another type is refused at the start", async () => {
+test("a file that gives a bucket with rows another type costs only the requests for that bucket", async () => {
   const first = await started(await configOf("typed", "127.0.0.1"));
   const put = await fetch(`${first.httpUrl}/v1/buckets/users/keys/ada`, { method: "PUT", body: "lovelace" });
   assert.equal(put.status, 204);
   await stopped(first);
-  const second = await start(await configOf("typed", "127.0.0.1", "buckets: { users: { type: siblings } }\n"), "n1");
-  assert.ok(!second.ok);
-  assert.match(second.message, /bucket users was stored as register .* says siblings .*: set it back/);
+  const second = await started(await configOf("typed", "127.0.0.1", "buckets: { users: { type: siblings } }\n"));
+  const refused = await fetch(`${second.httpUrl}/v1/buckets/users/keys/ada`);
+  const other = await fetch(`${second.httpUrl}/v1/buckets/other/keys/ada`, { method: "PUT", body: "lovelace" });
+  const problem = await refused.text();
+  await stopped(second);
+  assert.deepEqual([refused.status, other.status], [503, 204]);
+  assert.match(problem, /bucket users was stored as register .* says siblings .*: set it back/);
 });
 
 test("a node that the others refuse stops completely", async () => {
@@ -105,14 +109,11 @@ test("a node that the others refuse stops completely", async () => {
       data: join(folder, "refused"),
     };
   };
-  const first = await started(configWith("buckets: { users: { type: map } }\nlimits: { startSettleMs: 1 }\n"));
-  const second = await start(
-    configWith("buckets: { users: { type: siblings } }\nlimits: { handshakeVerdictMs: 10 }\n"),
-    "n2",
-  );
+  const first = await started(configWith("defaults: { type: map }\nlimits: { startSettleMs: 1 }\n"));
+  const second = await start(configWith("defaults: { type: siblings }\nlimits: { handshakeVerdictMs: 10 }\n"), "n2");
   await stopped(first);
   assert.ok(!second.ok);
-  assert.match(second.message, /refuses this node: buckets\.users\.type is siblings here and map there;/);
+  assert.match(second.message, /refuses this node: defaults\.type is siblings here and map there;/);
   await assert.rejects(fetch(`http://127.0.0.1:${ports[2]}/health/live`));
 });
 

@@ -118,6 +118,11 @@ const DEAD_RECORD_GROWTH = report("DeadRecordGrowth", {
   because: text("The cause and what helps, in words."),
 });
 
+const MISCONFIGURED_BUCKET = report("MisconfiguredBucket", {
+  bucket: text("A bucket for which this node coordinates no requests, because its cluster file contradicts the data."),
+  detail: text("Both definitions, and the remedy."),
+});
+
 const HINTS_OF_OWNER = report("HintsOfOwner", {
   node: text("The replica that they are for."),
   hints: count("How many."),
@@ -153,6 +158,8 @@ export const CLUSTER = report("Cluster", {
   incarnation: text("The incarnation of this node's store."),
   refusing: text("Why this node coordinates no requests. Left out when it does.").optional(),
   deadRecordGrowth: DEAD_RECORD_GROWTH.optional(),
+  shelvedRecords: count("The records on this node's shelf, if there are any.").optional(),
+  misconfiguredBuckets: z.array(MISCONFIGURED_BUCKET).optional(),
   dataLoss: report("Loss", LOSS_FIELDS).optional(),
   differences: z
     .array(DIFFERENCE)

@@ -32,6 +32,8 @@ export const VITALS = CLUSTER.pick({
   waitsFor: true,
   dataLoss: true,
   deadRecordGrowth: true,
+  shelvedRecords: true,
+  misconfiguredBuckets: true,
   differences: true,
   missingCopies: true,
   process: true,

@@ -3,7 +3,6 @@
  * machine. It needs no running cluster.
  */
 import { type ClusterConfig, isLocal } from "../../core/config/cluster.js";
-import type { StartRefusal } from "../../core/node/live-config.js";
 import {
   type ConfigMistake,
   loadClusterFile,
@@ -12,6 +11,7 @@ import {
   mistakesAt,
   parseClusterFile,
 } from "../../server/cluster-file/cluster-file.js";
+import type { StartRefusal } from "../../server/data-directory.js";
 import { type MergeRefusal, Mergers } from "../../server/merge-function/runner.js";
 import { configPath, sourceOf } from "../connection/cluster.js";
 import { expectNoDataInPackage } from "../connection/project.js";

@@ -5,9 +5,8 @@ import { resolve } from "node:path";
 import { readStateRecord } from "../../core/cluster-log/records.js";
 import { type ClusterState, isLater, kindOfRows, positionOf } from "../../core/cluster-log/state.js";
 import type { ClusterConfig } from "../../core/config/cluster.js";
-import type { StartRefusal } from "../../core/node/live-config.js";
 import { missingCopiesOf, missingCopiesText } from "../../core/ring/missing-copies.js";
-import { startRefusals } from "../../server/data-directory.js";
+import { misconfiguredBuckets, type StartRefusal, startRefusals } from "../../server/data-directory.js";
 import { presentBuckets } from "../../server/present-buckets.js";
 import { inspectStore } from "../../server/storage/inspect.js";
 import { list } from "../../util/words.js";
@@ -34,7 +33,7 @@ export function checkStores(config: ClusterConfig, data: string): CheckedStores 
       bySentence.set(refusal.sentence, { ...known, ids: [...known.ids, id] });
     };
     const found = inspectStore(resolve(data, id), (storage) => ({
-      refusals: startRefusals(storage, config, id),
+      refusals: [...startRefusals(storage, config, id), ...misconfiguredBuckets(storage, config)],
       buckets: presentBuckets(storage),
       state: readStateRecord(storage)?.state,
     }));
@@ -53,7 +52,7 @@ export function checkStores(config: ClusterConfig, data: string): CheckedStores 
   if (newest !== undefined) warnings.push(...copiesWarnings(config, newest), ...typeWarnings(config, newest, withRows));
   const refusals = [...bySentence.values()].map(({ at, sentence, ids }) => ({
     at,
-    sentence: `${list(ids)} would not start: ${sentence}`,
+    sentence: `${list(ids)} would not ${at[0] === "buckets" ? "serve a bucket" : "start"}: ${sentence}`,
   }));
   return { checked, refusals, warnings };
 }
@@ -65,7 +64,7 @@ function typeWarnings(config: ClusterConfig, state: ClusterState, withRows: Read
     if (state.topology.drops?.generations.has(name)) return [];
     const first = state.buckets.get(name)?.settings;
     if (first === undefined || withRows.has(name) || (first.type === type && first.cells === cells)) return [];
-    const remedy = "if nodes still run with that type, stop them all before you start one, or they refuse it";
+    const remedy = "requests for it fail while nodes still run with that type, or if any node has keys of that type";
     return { keys: [`buckets.${name}`], sentence: `it was first declared as ${kindOfRows(first)}: ${remedy}` };
   });
 }

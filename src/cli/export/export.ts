@@ -24,6 +24,7 @@ interface ExportOptions extends ClusterOptions {
   readonly after?: string;
   readonly consistency?: string;
   readonly fromBackup?: string;
+  readonly fromShelf?: boolean;
   readonly at?: string;
   readonly force?: boolean;
 }
@@ -42,12 +43,9 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
   if (named?.includes(ALL) && after !== undefined)
     throw usage("--after: name the columns of the first part with --columns, because the fields may have changed");
 
-  const bucket = fromBackup === undefined ? await bucketNamed(name, options) : name;
+  const bucket = fromBackup === undefined && !options.fromShelf ? await bucketNamed(name, options) : name;
   checkBucket(bucket);
-  const open = async (): Promise<ExportSource> =>
-    fromBackup === undefined
-      ? await clusterSource(bucket, options)
-      : (await import("./from-backup.js")).backupSource(bucket, fromBackup, options);
+  const open = () => sourceOf(bucket, options);
   const all = named?.includes(ALL) ? await allColumns(await open()) : undefined;
   const table = named && new FieldTable(named, all, options.to);
 
@@ -57,6 +55,13 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
   } finally {
     source.close?.();
   }
+}
+
+async function sourceOf(bucket: string, options: ExportOptions): Promise<ExportSource> {
+  const { fromBackup, fromShelf } = options;
+  if (fromShelf) return (await import("./from-shelf.js")).shelfSource(bucket, options);
+  if (fromBackup === undefined) return clusterSource(bucket, options);
+  return (await import("./from-backup.js")).backupSource(bucket, fromBackup, options);
 }
 
 async function exportFrom(

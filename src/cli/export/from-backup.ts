@@ -1,11 +1,11 @@
 /**
  * A backup as the source of an export. It needs no node and no cluster file, and opens the backup's files only to read.
  */
+
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { agreed } from "../../core/crdt/agreed.js";
-import { editJson, type Fields } from "../../core/crdt/map-fields.js";
 import {
   bucketOfRow,
   encodeRow,
@@ -27,7 +27,7 @@ import { Coverage } from "../../server/storage/merged-backup/coverage.js";
 import { type MergedRow, MergedRows } from "../../server/storage/merged-backup/merged-rows.js";
 import type { OpenPart } from "../../server/storage/merged-backup/part.js";
 import { settingsInBackup } from "../../server/storage/merged-backup/settings.js";
-import { asBuffer, MalformedBytes, textOf, utf8 } from "../../util/bytes.js";
+import { asBuffer, MalformedBytes, utf8 } from "../../util/bytes.js";
 import { tokenOf } from "../../util/hash.js";
 import { nearestName } from "../../util/text.js";
 import type { ClusterOptions } from "../connection/cluster.js";
@@ -37,9 +37,10 @@ import { withRemedy } from "../stores/backup.js";
 import { partitionsText, timeOf } from "../stores/backup-fit.js";
 import { halfTransactionRisk } from "../stores/backup-hold.js";
 import { backupsUpTo, checkCoverage, openParts, timesOf } from "./backup-choice.js";
-import { exportedContent, type Write } from "./exported.js";
+import type { Write } from "./exported.js";
 import { sayBucketCommands, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
+import { writesOfCell } from "./stored-cells.js";
 
 interface BackupOptions extends ClusterOptions {
   readonly at?: string;
@@ -216,21 +217,15 @@ class BackupSource implements ExportSource {
     const { lattice } = this.bucket;
     const { contents } = lattice.view(state, Date.now());
     if (contents.length === 0) this.expired += lattice.view(state, this.rows.timeMs).contents.length;
-    const key = textOf(keyOfRow(row));
-    const key64 = key === undefined ? asBuffer(keyOfRow(row)).toString("base64url") : undefined;
-    const sort = textOf(sortOfRow(row)) || undefined;
-    if (unconfirmed !== undefined && contents.length > 0) {
+    const writes = writesOfCell(this.type, keyOfRow(row), sortOfRow(row), contents);
+    const [first] = writes;
+    if (unconfirmed !== undefined && first !== undefined) {
       const { keys, nodes } = this.unconfirmed;
       this.unconfirmed.count += contents.length;
-      if (keys.size < KEYS_NAMED_MAX) keys.add(key ?? `base64url:${key64}`);
+      if (keys.size < KEYS_NAMED_MAX) keys.add(first.key || `base64url:${first.key64}`);
       for (const { part } of unconfirmed) nodes.add(part.node);
     }
-    return contents.map(({ value, contentType, expiresAtMs, fields }) => {
-      const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
-      const op = fields === undefined ? undefined : editJson(fields as Fields);
-      const content = exportedContent(this.type, { value: asBuffer(value), contentType, expiresAt }, op);
-      return { key: key ?? "", key64, sort, content };
-    });
+    return writes;
   }
 
   private rowOfPosition(after: string): Uint8Array {

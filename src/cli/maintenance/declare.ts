@@ -3,11 +3,12 @@
  */
 import { Argument, type Command } from "commander";
 import { LOG_LEVELS } from "../../core/ports.js";
-import { declare, type OnExit, withClusterOptions } from "../options.js";
+import { CONFIG, declare, NODE, type OnExit, withClusterOptions } from "../options.js";
 
 export function addMaintenanceCommands(program: Command, onExit: OnExit): void {
   addStoppingCommands(program, onExit);
   addUpkeepCommands(program, onExit);
+  addShelfCommands(program, onExit);
 }
 
 function addStoppingCommands(program: Command, onExit: OnExit): void {
@@ -70,4 +71,39 @@ function addUpkeepCommands(program: Command, onExit: OnExit): void {
     .option("--check", "only report what differs or is damaged, and repair nothing")
     .option("--bucket <bucket>", "only the records in this bucket");
   withClusterOptions(repair).action(async (options) => onExit(await (await import("./repair.js")).repair(options)));
+}
+
+function addShelfCommands(program: Command, onExit: OnExit): void {
+  const shelf = declare(program, "shelf", "list, export or discard records that nodes have taken out of service", [
+    "murmur shelf list",
+    "murmur shelf export carts > carts.ndjson",
+    "murmur shelf discard carts",
+  ]).helpCommand(false);
+  const list = declare(shelf, "list", "count the shelved records of each node and bucket", ["murmur shelf list"]);
+  withClusterOptions(list).action(async (options) => onExit(await (await import("./shelf.js")).listShelves(options)));
+
+  declare(shelf, "export", "write the shelved records of a bucket, in lines that import takes back", [
+    "murmur shelf export carts > carts.ndjson",
+    "murmur shelf export carts --output carts.ndjson.gz",
+  ])
+    .argument("<bucket>")
+    .option("--output <file>", "write this file, which appears when it is complete (default: stdout)")
+    .option("--resume", "continue where an earlier run with the same --output ended")
+    .option("--after <next>", "for stdout: continue after the position that an earlier run has printed")
+    .addOption(CONFIG())
+    .addOption(NODE())
+    .action(async (bucket, options) =>
+      onExit(await (await import("../export/export.js")).exportBucket(bucket, { ...options, fromShelf: true })),
+    );
+
+  const discard = declare(shelf, "discard", "delete the shelved records of a bucket or of one key, for good", [
+    "murmur shelf discard carts",
+    "murmur shelf discard carts ada --yes",
+  ])
+    .argument("<bucket>")
+    .argument("[key]")
+    .option("--yes", "do not ask");
+  withClusterOptions(discard).action(async (bucket, key, options) =>
+    onExit(await (await import("./shelf.js")).discardShelved(bucket, key, options)),
+  );
 }

@@ -22,6 +22,7 @@ import { BEING_FOUNDED, type ProposalOutcome } from "./log-api.js";
 import { hasJoinedLostLog, hasMajority, joinedLogIds, newestOf } from "./lost-log.js";
 import {
   declaredCommand,
+  type Holding,
   highestOldBallotUs,
   nextCommand,
   nodesOf,
@@ -64,6 +65,8 @@ export interface ClusterLogParts {
   fileBuckets(): ClusterState["buckets"];
   /** The creation of a bucket whose keys would otherwise count as dropped; undefined if there is none. */
   keepingCommand?(): Command | undefined;
+  /** What this node holds of the buckets with these stored names. */
+  holdings?(buckets: readonly string[]): ReadonlyMap<string, Holding>;
   /** What this node tells operators about its store; see `ProgressReport.facts`. */
   facts(): string;
   onState(record: StateRecord): void;
@@ -284,7 +287,10 @@ export class ClusterLog {
   onAsk({ body }: MessageOf<"log-ask">, reply: (reply: Reply) => void): void {
     const question = decode<ClusterLogQuestion>(body);
     const answer = (value: ClusterLogAnswer) => reply({ kind: "log-answer", body: encodeAnswer(value) });
-    if (question.kind === "report") return answer({ report: this.report(question.withFacts) });
+    if (question.kind === "report") {
+      const holdings = question.buckets && this.parts.holdings?.(question.buckets);
+      return answer({ report: { ...this.report(question.withFacts), holdings } });
+    }
     if (question.kind === "join") return answer({ state: this.state, first: this.parts.first });
     const id = ++this.lastReadId;
     const answerState = () => {
@@ -351,12 +357,14 @@ export class ClusterLog {
   }
 
   /** Asks all nodes that are up, including this one, for their reports. Those that do not answer are left out. */
-  collectReports(withFacts: boolean, done: (reports: ProgressReports) => void): void {
+  collectReports(withFacts: boolean, done: (reports: ProgressReports) => void, buckets?: readonly string[]): void {
+    const { rpc, limits, self, world } = this.parts;
     const nodes = this.nodes();
     const reports = new Map<NodeId, ProgressReport>();
     let left = nodes.length;
     for (const node of nodes) {
-      ask(this.parts.rpc, node, { kind: "report", withFacts }, this.parts.limits.peerSilenceMsMax, (answer) => {
+      const asked = node === self || world.transport.can?.(node, "holdings") ? buckets : undefined;
+      ask(rpc, node, { kind: "report", withFacts, buckets: asked }, limits.peerSilenceMsMax, (answer) => {
         if (answer?.report !== undefined) reports.set(node, answer.report);
         if (--left === 0) done(reports);
       });

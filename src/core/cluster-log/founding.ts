@@ -43,6 +43,11 @@ export function recoveredState(state: ClusterState, attribution: Attribution, fo
   return apply(renamed, { kind: "recover", ...attribution, after: state.revision }) as ClusterState;
 }
 
+/** Whether a log has never been recovered, so that it has lost no command. */
+export function isFirstLog(logId: string): boolean {
+  return Number(logId.slice(0, DIGITS)) === 1;
+}
+
 function logIdOf(rank: number, { atMs }: Attribution, founder: NodeId): string {
   const numbers = [rank, Number.MAX_SAFE_INTEGER - Math.abs(atMs)];
   return [...numbers.map((number) => String(number).padStart(DIGITS, "0")), founder].join("-");

@@ -46,8 +46,11 @@ export interface ClusterLogApi {
   ): void;
   /** Reads the state with all that was committed before the call; undefined if no majority answers. */
   read(done: (state: ClusterState | undefined) => void): void;
-  /** Asks all nodes that are up how far they are, also those that wait to be added. It needs no majority. */
-  collectReports(done: (reports: ProgressReports) => void): void;
+  /**
+   * Asks all nodes that are up how far they are, also those that wait to be added, and what they hold of the buckets with
+   * these stored names. It needs no majority.
+   */
+  collectReports(done: (reports: ProgressReports) => void, buckets?: readonly string[]): void;
   /** Makes a new log from the newest that survives. Refused while a majority of the voters answers. */
   recover(by: string, done: (outcome: ProposalOutcome) => void): void;
 }

@@ -1,11 +1,13 @@
 /**
  * What the leader does next, decided from the state and from what the nodes report.
  */
+
 import { type Declarations, NO_FEATURES } from "../config/bucket-features.js";
 import type { Replication } from "../config/cluster.js";
 import type { Limits } from "../config/limits.js";
 import type { NodeAddress } from "../membership/shared-settings.js";
 import type { NodeId } from "../ports.js";
+import type { Definition } from "../replica/stored-buckets.js";
 import { type Layout, ownersIn } from "../ring/layout.js";
 import { replicationText } from "../ring/ring.js";
 import { canBeCancelled, type Progress, type Topology } from "../ring/topology.js";
@@ -30,6 +32,18 @@ export interface ProgressReport extends Progress {
   readonly facts?: string | undefined;
   /** The feeds and indexes that the node's cluster file declares; undefined if it says nothing of them. */
   readonly declarations?: Declarations | undefined;
+  /** What the node holds of the buckets about which it was asked, by stored name. */
+  readonly holdings?: ReadonlyMap<string, Holding> | undefined;
+}
+
+/** What a node holds of one generation of a bucket. */
+export interface Holding {
+  /** The definition in which rows were stored; undefined if the node knows of none. */
+  readonly stored: Definition | undefined;
+  /** False if the node's partitions may have rows of which it does not know. */
+  readonly isCertain: boolean;
+  /** The definition that the node's cluster file gives the bucket. */
+  readonly inFile: Definition;
 }
 
 /** The latest report of each node that answers. */

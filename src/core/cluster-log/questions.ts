@@ -16,8 +16,8 @@ import type { ClusterState, Decision, Position } from "./state.js";
 export type Told = Envelope | Decision;
 
 export type ClusterLogQuestion =
-  /** Asks for the node's `ProgressReport`. */
-  | { readonly kind: "report"; readonly withFacts: boolean }
+  /** Asks for the node's `ProgressReport`, with its holdings of `buckets`. */
+  | { readonly kind: "report"; readonly withFacts: boolean; readonly buckets?: readonly string[] | undefined }
   /**
    * Asks for a state later than `known`. For `state` the node answers with its own. For `read` the leader answers,
    * after a majority has confirmed that it still leads.

@@ -371,6 +371,13 @@ export const CORE_LIMITS = {
     "the most such sums that a node keeps for wide rows that it is not comparing, at about 500 bytes of memory each",
   ),
   syncDeadlineMs: limit(5 * SECOND_MS, 10, 10 * MINUTE_MS, "the timeout of one request of anti-entropy"),
+  storedBucketsMax: limit(
+    10_000,
+    1,
+    1_000_000,
+    "the most undeclared buckets whose names a node records; further ones work, but are not listed",
+  ),
+  storedBucketsShownMax: limit(1000, 1, 10_000, "the most stored buckets that a node lists in a report"),
   healRowsPendingMax: limit(
     1024,
     1,

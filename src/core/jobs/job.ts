@@ -25,6 +25,7 @@ export const JOB_NAMES = [
   "purge",
   "bucket-close",
   "bucket-purge",
+  "shelf",
   "journal-trim",
   "agreement-upkeep",
   "index-walk",

@@ -1,21 +1,17 @@
 /**
  * The settings of the peers, as far as this node knows them. It reports to the operator where they differ from its own,
- * and refuses requests for buckets that a running node does not know yet.
- *
- * A new bucket comes into the cluster file of one node after the other. A node that lacks it would take it for one with
- * the default settings, and store rows that the others cannot read. So no node reads or writes such a bucket until all
- * that run know it.
+ * and finds the buckets that may be in dispute (core/node/bucket-disputes.ts).
  */
 import type { Ability, Log, NodeId } from "../ports.js";
 import {
-  bucketsOfOtherKind,
+  bucketsWithOtherLine,
   type Departure,
   declaredIn,
   differencesOf,
   hasExactKeys,
   haveEqualFiles,
   isBarred,
-  isUnknownTo,
+  isDeclaredIn,
   type NodeAddress,
   type SettingDifference,
   type SharedSettings,
@@ -30,7 +26,7 @@ function hasState(settings: SharedSettings | undefined): boolean {
 interface Variant {
   readonly settings: SharedSettings;
   readonly differences: readonly SettingDifference[];
-  readonly ofOtherKind: readonly string[];
+  readonly otherLines: readonly string[];
 }
 
 export class PeerSettings {
@@ -48,10 +44,8 @@ export class PeerSettings {
    * The differences that were logged for each peer. Every reconnection finds them again, and must not repeat the line.
    */
   private readonly logged = new Map<NodeId, ReadonlySet<string>>();
-  /** The nodes that do not know a bucket, by bucket; mostly empty. */
-  private lacking: ReadonlyMap<string, readonly NodeId[]> = new Map();
-  /** The peers whose files give a bucket another type, by bucket; mostly empty. */
-  private readonly ofOtherKind = new Map<string, readonly NodeId[]>();
+  /** The peers that may give a bucket another type or placement, by bucket; mostly empty. */
+  withOtherLine: ReadonlyMap<string, readonly NodeId[]> = new Map();
   /** The peers whose cluster files differ from that of this node in whether Redis' keys are exact; mostly empty. */
   withOtherRedisKeys: readonly NodeId[] = [];
 
@@ -116,11 +110,11 @@ export class PeerSettings {
       this.settingsOf.set(peer, { ...variant.settings, address, standing, commonAbilities });
       this.variantOf.set(peer, variant);
     }
-    this.lacking = this.findLacking();
-    this.ofOtherKind.clear();
-    for (const [node, { ofOtherKind }] of this.variantOf) {
-      for (const name of ofOtherKind) this.ofOtherKind.set(name, [...(this.ofOtherKind.get(name) ?? []), node]);
+    const withOtherLine = new Map<string, NodeId[]>();
+    for (const [node, { otherLines }] of this.variantOf) {
+      for (const name of otherLines) withOtherLine.set(name, [...(withOtherLine.get(name) ?? []), node]);
     }
+    this.withOtherLine = withOtherLine;
     this.withOtherRedisKeys = [...this.settingsOf].flatMap(([node, theirs]) =>
       hasExactKeys(theirs) === hasExactKeys(this.own) ? [] : node,
     );
@@ -141,32 +135,21 @@ export class PeerSettings {
     return this.settingsOf.get(peer)?.address;
   }
 
-  /** Whether the cluster file of this node lacks a bucket that a peer knows. */
-  lacks(bucket: string): boolean {
-    return this.lacking.get(bucket)?.includes(this.self) === true;
+  /** The settings of this node, or those that a peer has last reported. */
+  of(node: NodeId): SharedSettings | undefined {
+    return node === this.self ? this.own : this.settingsOf.get(node);
   }
 
-  /** Why this bucket cannot be used now; undefined: all nodes that run know it. */
-  unknownBucketRefusal(bucket: string, isAlive: (node: NodeId) => boolean): string | undefined {
-    // This node itself always counts: a peer that has the bucket may be running although this node does not reach it.
-    const nodes = this.lacking.get(bucket)?.filter((node) => node === this.self || isAlive(node));
-    if (nodes === undefined || nodes.length === 0) return undefined;
-    const [verb, them] = nodes.length === 1 ? ["does", "it"] : ["do", "them"];
-    return `${nodes.join(", ")} ${verb} not know the bucket ${bucket} yet: give ${them} the same cluster.yaml and restart ${them}`;
-  }
-
-  /** The same for a bucket that was dropped, whose line may change in one cluster file after the other. */
-  refusalAfterDrop(bucket: string, isAlive: (node: NodeId) => boolean): string | undefined {
-    const nodes = this.ofOtherKind.get(bucket)?.filter(isAlive);
-    if (nodes === undefined || nodes.length === 0) return undefined;
-    return `the bucket ${bucket} has another type at ${nodes.join(", ")} than at ${this.self}: restart all nodes with the same cluster.yaml`;
+  /** This node has changed the definitions of its buckets, so they are compared with those of all peers again. */
+  redefine({ buckets, redeclared }: SharedSettings): void {
+    this.own = { ...this.own, buckets, redeclared };
+    this.variantOf.clear();
+    for (const [peer, settings] of [...this.settingsOf]) this.learn(peer, settings);
   }
 
   /** Whether the cluster file of a peer has a line for a bucket. */
   isDeclaredAtPeer(bucket: string): boolean {
-    return [...this.settingsOf.values()].some(
-      ({ buckets, redeclared }) => buckets.has(bucket) || redeclared?.has(bucket),
-    );
+    return [...this.settingsOf.values()].some((theirs) => isDeclaredIn(theirs, bucket));
   }
 
   isAgreedAtPeer(bucket: string): boolean {
@@ -182,22 +165,6 @@ export class PeerSettings {
     const { own } = this;
     const known = [...new Set(this.variantOf.values())].find((each) => haveEqualFiles(each.settings, settings));
     if (known !== undefined) return known;
-    return { settings, differences: differencesOf(own, settings), ofOtherKind: bucketsOfOtherKind(own, settings) };
-  }
-
-  private findLacking(): Map<string, readonly NodeId[]> {
-    const nodesWith = new Map([[this.own, [this.self]]]);
-    for (const [node, { settings }] of this.variantOf)
-      nodesWith.set(settings, [...(nodesWith.get(settings) ?? []), node]);
-    const all = [...nodesWith];
-    const lacking = new Map<string, readonly NodeId[]>();
-    for (const [settings] of all) {
-      for (const name of settings.buckets.keys()) {
-        if (lacking.has(name)) continue;
-        const nodes = all.flatMap(([each, nodes]) => (isUnknownTo(each, name, settings) ? nodes : []));
-        if (nodes.length > 0) lacking.set(name, nodes.sort());
-      }
-    }
-    return lacking;
+    return { settings, differences: differencesOf(own, settings), otherLines: bucketsWithOtherLine(own, settings) };
   }
 }

@@ -98,10 +98,22 @@ export function hasExactKeys({ node }: SharedSettings): boolean {
   return node.get(REDIS_KEYS) === "exact";
 }
 
-/** `file` is the cluster file, if it has more buckets than those that `config` announces. */
-export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress, file = config): SharedSettings {
+/** Only a bucket in which a note has overruled the cluster file has this field: the number of its placement. */
+export const PINNED_PLACEMENT = "storedPlacement";
+
+/** `lines` may have more buckets than those that `config` announces. `pinned` has the values of `PINNED_PLACEMENT`. */
+export function sharedSettingsOf(
+  config: ClusterConfig,
+  self?: NodeAddress,
+  lines = config.buckets,
+  pinned: ReadonlyMap<string, number> = new Map(),
+): SharedSettings {
   const { durability, limits, defaults, buckets } = config;
-  const redeclared = [...file.buckets].filter(([name]) => !buckets.has(name));
+  const redeclared = [...lines].filter(([name]) => !buckets.has(name));
+  const withFields = ([name, bucket]: readonly [string, BucketConfig]): [string, Fields] => {
+    const fields = fieldsOf(bucket);
+    return [name, pinned.has(name) ? new Map(fields).set(PINNED_PLACEMENT, String(pinned.get(name))) : fields];
+  };
   const shared = SHARED_LIMITS.map((name) => [`limits.${name}`, String(limits[name])] as const);
   // A port of 0 is chosen by the system, and no peer could use it.
   const isReached = self !== undefined && self.http > 0 && self.peer > 0;
@@ -114,8 +126,8 @@ export function sharedSettingsOf(config: ClusterConfig, self?: NodeAddress, file
       [REDIS_KEYS, config.redis?.isExact ? "exact" : NONE],
     ]),
     defaults: fieldsOf(defaults),
-    buckets: new Map([...buckets].map(([name, bucket]) => [name, fieldsOf(bucket)])),
-    ...(redeclared.length > 0 && { redeclared: new Map(redeclared.map(([name, bucket]) => [name, fieldsOf(bucket)])) }),
+    buckets: new Map([...buckets].map(withFields)),
+    ...(redeclared.length > 0 && { redeclared: new Map(redeclared.map(withFields)) }),
   };
 }
 
@@ -233,11 +245,16 @@ function safe(value: unknown): string {
 
 /**
  * Why two nodes must not exchange rows; undefined: they may. Buckets that only one of them knows are no reason: they
- * cannot be used before all nodes know them (peer-settings.ts).
+ * cannot be used before all nodes know them. If both nodes `settleDisputes` (core/node/bucket-disputes.ts), that holds
+ * for any difference in a single bucket.
  */
-export function conflictOf(ours: SharedSettings, theirs: SharedSettings): SettingDifference | undefined {
+export function conflictOf(
+  ours: SharedSettings,
+  theirs: SharedSettings,
+  settleDisputes = false,
+): SettingDifference | undefined {
   const pairs: [path: string, here: Fields, there: Fields][] = [["defaults", ours.defaults, theirs.defaults]];
-  for (const [name, here] of ours.buckets) {
+  for (const [name, here] of settleDisputes ? [] : ours.buckets) {
     const there = theirs.buckets.get(name);
     if (there !== undefined) pairs.push([`buckets.${name}`, here, there]);
   }
@@ -311,7 +328,7 @@ function bucketDifferences(
  * Whether `settings` lack a bucket that `others` name, and their defaults do not fit it: the node would take it for
  * another type, or look for its rows at other owners.
  */
-export function isUnknownTo(settings: SharedSettings, name: string, others: SharedSettings): boolean {
+function isUnknownTo(settings: SharedSettings, name: string, others: SharedSettings): boolean {
   const named = others.buckets.get(name);
   if (named === undefined) return false;
   // A node that takes an agreed bucket for an ordinary one must not write to it.
@@ -329,12 +346,18 @@ export function declaredIn({ buckets, redeclared, defaults }: SharedSettings, na
   return buckets.get(name) ?? redeclared?.get(name) ?? defaults;
 }
 
-/** The buckets whose rows two cluster files would encode differently. */
-export function bucketsOfOtherKind(ours: SharedSettings, theirs: SharedSettings): string[] {
+export function isDeclaredIn({ buckets, redeclared }: SharedSettings, name: string): boolean {
+  return buckets.has(name) || redeclared?.has(name) === true;
+}
+
+/** The buckets whose rows two nodes may encode or place differently. */
+export function bucketsWithOtherLine(ours: SharedSettings, theirs: SharedSettings): string[] {
   const names = [ours, theirs].flatMap(({ buckets, redeclared }) => [...buckets.keys(), ...(redeclared?.keys() ?? [])]);
+  const compared = [...ROW_FIELDS, "writes", PINNED_PLACEMENT];
   return [...new Set(names)].filter(
     (name) =>
-      fieldDifferences(name, declaredIn(ours, name), declaredIn(theirs, name), ["type", "cells", "writes"]).length > 0,
+      isDeclaredIn(ours, name) !== isDeclaredIn(theirs, name) ||
+      fieldDifferences(name, declaredIn(ours, name), declaredIn(theirs, name), compared).length > 0,
   );
 }
 

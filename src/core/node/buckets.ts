@@ -4,18 +4,34 @@
  */
 
 import { assert } from "../../util/assert.js";
-import { type Command, kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
-import { type BucketConfig, type ClusterConfig, latticeNameOf } from "../config/cluster.js";
+import type { DropCommand } from "../cluster-log/drop.js";
+import { isEndedByDrop } from "../cluster-log/drop-history.js";
+import { type ClusterState, type Command, kindOfRows } from "../cluster-log/state.js";
+import type { BucketConfig, ClusterConfig } from "../config/cluster.js";
 import type { WriteRequest } from "../coordinator/coordinator.js";
 import { sentMsOf } from "../coordinator/repeated-write.js";
-import { type AnyLattice, CLEARABLE_CELLS, latticeNamed, ROW } from "../crdt/registry.js";
-import type { PeerSettings } from "../membership/peer-settings.js";
+import { type AnyLattice, ROW } from "../crdt/registry.js";
 import type { RedisPeers } from "../membership/redis-peers.js";
-import type { Clock, NodeId } from "../ports.js";
-import { awaitsFence, isDropped, isForgotten, publicNameOf, storedNameOf } from "../ring/generations.js";
+import type { Clock } from "../ports.js";
+import {
+  type Definition,
+  isSameDefinition,
+  latticeOfStoredType,
+  type StoredBucket,
+  storedTypeOf,
+} from "../replica/stored-buckets.js";
+import {
+  awaitsFence,
+  isDropped,
+  isForgotten,
+  isUnknownGeneration,
+  publicNameOf,
+  storedNameOf,
+} from "../ring/generations.js";
 import type { Ring } from "../ring/ring.js";
-import type { Topology } from "../ring/topology.js";
-import { isMade } from "./live-config.js";
+import { definitionIn, definitionOf, definitionText, isMade } from "./bucket-definitions.js";
+import { type DisputeParts, disputeOf, hasHeardMajority, unheardMembers } from "./bucket-disputes.js";
+import type { LiveConfig } from "./live-config.js";
 import { justDroppedText } from "./stored-names.js";
 
 export type DatedWrite = Pick<WriteRequest, "bucket" | "attempt" | "sentUs">;
@@ -24,8 +40,17 @@ export interface Buckets {
   readonly latticeOf: (bucket: string) => AnyLattice;
   /** Whether the rows of a bucket have sort keys; undefined for a dropped generation, whose settings are not kept. */
   readonly hasCells: (bucket: string) => boolean | undefined;
-  /** Whether the cluster log decides the type of a present bucket, so that no mistake in a cluster file can change it. */
-  readonly hasLoggedType: (bucket: string) => boolean;
+  /** The definition of a present bucket, if the cluster log decides it, so that no mistake in a file can change it. */
+  readonly loggedDefinition: (bucket: string) => Definition | undefined;
+  /** Whether a generation is forgotten although no drop is known to have meant its rows. Those go to the shelf. */
+  readonly isOrphaned: (bucket: string) => boolean;
+  /** Whether the bucket with this public name is in dispute: see bucket-disputes.ts. */
+  readonly isDisputed: (name: string) => boolean;
+  /** Why this node coordinates no requests for a public name: its definition is wrong in the file, disputed or unknown. */
+  readonly definitionRefusal: (name: string) => string | undefined;
+  /** The command that creates a bucket which has rows here since its drop, and which nothing declares any more. */
+  readonly keepingCommand: () => Command | undefined;
+  readonly dropCommand: (name: string) => DropCommand;
   /** Returns why a bucket cannot be used now, or undefined if it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** The same for clients' requests, which a closed generation refuses too. */
@@ -43,18 +68,19 @@ export interface Buckets {
   readonly coalesceMsOf: (bucket: string) => number | undefined;
 }
 
-interface BucketsParts {
+interface BucketsParts extends DisputeParts {
   /** The buckets in it change with the cluster log: see live-config.ts. */
   readonly config: ClusterConfig;
+  /** A node that runs no cluster log has none. */
+  readonly live: LiveConfig | undefined;
   readonly ring: Ring;
   readonly clock: Clock;
-  /** What the cluster log has of the bucket with this public name. */
-  readonly logged: (name: string) => LoggedBucket | undefined;
-  /** Whether this node has or had rows under a stored name. */
-  readonly hasRows: (bucket: string) => boolean;
-  readonly peerSettings: PeerSettings | undefined;
+  readonly clusterState: () => ClusterState | undefined;
+  /** The notes of the buckets that have or had rows here, by stored name. */
+  readonly notes: () => ReadonlyMap<string, StoredBucket>;
+  /** Whether all rows under a stored name are being moved to the shelf. */
+  readonly isRetiring: (bucket: string) => boolean;
   readonly redisPeers: Pick<RedisPeers, "refusal">;
-  readonly isAlive: (node: NodeId) => boolean;
 }
 
 type SettingsOf = (bucket: string) => BucketConfig;
@@ -63,40 +89,40 @@ type SettingsOf = (bucket: string) => BucketConfig;
 const FORMER_MAX = 1000;
 
 export function bucketsOf(parts: BucketsParts): Buckets {
-  const { config, ring, clock, logged, hasRows, peerSettings, redisPeers, isAlive } = parts;
+  const { config, live, ring, clock, logged, redisPeers } = parts;
   const settingsOf = settingsByStoredName(config, ring);
   const latticeOf = latticesOf(config, settingsOf);
-  const filesRefusal = (bucket: string) => {
-    const name = ring.topology.drops === undefined ? bucket : publicNameOf(bucket);
-    if (name === bucket) return peerSettings?.unknownBucketRefusal(bucket, isAlive);
-    return isMade(logged(name)) ? undefined : peerSettings?.refusalAfterDrop(name, isAlive);
-  };
+  const misconfiguration = (name: string) => live?.definitions.misconfigured.get(name);
   const presentRefusal = (bucket: string) =>
-    filesRefusal(bucket) ?? (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined);
-  // A bucket that was declared after its drop may have keys when its line leaves the files. Those stay readable: a node
-  // that has some makes the cluster log keep the bucket (`keepingCommand`), and until then a peer still has the line.
-  const isVacant = (name: string) => {
-    const { drops } = ring.topology;
-    if (drops?.generations.has(name) !== true || config.buckets.has(name)) return false;
-    return !hasRows(storedNameOf(drops, name)) && !(logged(name) !== undefined && peerSettings?.isDeclaredAtPeer(name));
-  };
+    doubtAbout(parts, bucket) ?? (latticeOf(bucket).name === "redis" ? redisPeers.refusal(bucket) : undefined);
   return {
     latticeOf,
     hasCells: (bucket) => (isDropped(ring.topology, bucket) ? undefined : settingsOf(bucket).type === ROW),
-    hasLoggedType: (bucket) => !isDropped(ring.topology, bucket) && isMade(logged(publicNameOf(bucket))),
-    isVacant,
+    loggedDefinition: (bucket) => {
+      const name = publicNameOf(bucket);
+      const entry = logged(name);
+      return isMade(entry) && bucket === storedNameOf(ring.topology.drops, name) ? definitionOf(entry) : undefined;
+    },
+    isOrphaned: orphanCheck(parts),
+    isDisputed: (name) => !isMade(logged(name)) && disputeOf(parts, name) !== undefined,
+    definitionRefusal: (name) => misconfiguration(name) ?? doubtAbout(parts, storedNameOf(ring.topology.drops, name)),
+    keepingCommand: () => keepingCommand(parts),
+    dropCommand: (name) => dropCommand(parts, name),
+    isVacant: (name) => isVacant(parts, name),
     outdatedCheck: outdatedChecks(config, ring),
     lateWriteRefusal: lateWriteRefusals(ring, clock),
     bucketRefusal: (bucket) => {
+      if (isUnknownGeneration(ring.topology, bucket)) return `this node does not know the generation ${bucket}`;
       if (!isDropped(ring.topology, bucket)) return presentRefusal(bucket);
       return isForgotten(ring.topology, bucket) ? justDroppedText(bucket) : undefined;
     },
     requestRefusal: (bucket) => {
       const { drops } = ring.topology;
-      if (drops === undefined) return presentRefusal(bucket);
+      if (drops === undefined) return misconfiguration(bucket) ?? presentRefusal(bucket);
       const name = publicNameOf(bucket);
-      if (isDropped(ring.topology, bucket) || isVacant(name)) return justDroppedText(bucket);
-      if (!awaitsFence(drops, name) || !settingsOf(bucket).isAgreed) return presentRefusal(bucket);
+      if (isDropped(ring.topology, bucket) || isVacant(parts, name)) return justDroppedText(bucket);
+      if (!awaitsFence(drops, name) || !settingsOf(bucket).isAgreed)
+        return misconfiguration(name) ?? presentRefusal(bucket);
       return `${justDroppedText(bucket)}, and begins anew when a majority of its replicas has heard of that`;
     },
     hasAgreedBuckets: () =>
@@ -107,19 +133,85 @@ export function bucketsOf(parts: BucketsParts): Buckets {
   };
 }
 
-/** The command that creates a bucket which has rows here since its drop, and which nothing declares any more. */
-export function keepingCommand(
-  config: ClusterConfig,
-  { drops }: Topology,
-  stored: Iterable<string>,
-): Command | undefined {
+/** Why this node cannot be sure of the definition of a present generation; undefined if it can. */
+function doubtAbout(parts: BucketsParts, bucket: string): string | undefined {
+  const { live, ring, config, peerSettings, logged } = parts;
+  const name = publicNameOf(bucket);
+  if (parts.isRetiring(bucket)) return `${ring.self} is moving records of the bucket ${name} to its shelf`;
+  const entry = logged(name);
+  if (isMade(entry)) return undefined;
+  const dispute = disputeOf(parts, name);
+  if (dispute !== undefined || live === undefined || parts.notes().has(bucket)) return dispute;
+
+  // The first row fixes the definition, so it must not rest on this node's file if anything speaks against that.
+  if (entry === undefined) {
+    const hasLostState = parts.clusterState() === undefined && peerSettings?.requiredAbilities.has("drop");
+    return hasLostState ? `${ring.self} has lost its record of the cluster's buckets: start another member` : undefined;
+  }
+  const [declared, own] = [definitionOf(entry), definitionIn(live.definitions.all, name)];
+  const mayBeVacant = name !== bucket && !config.buckets.has(name);
+  if ((isSameDefinition(declared, own) && !mayBeVacant) || hasHeardMajority(parts)) return undefined;
+  const both = `${definitionText(declared, ring.layout)}, and ${ring.self} takes it for ${definitionText(own, ring.layout)}`;
+  return `the bucket ${name} was declared as ${both}: start ${unheardMembers(parts).join(", ")}, whose files may still declare it`;
+}
+
+/**
+ * A bucket that was declared after its drop may have keys when its line leaves the files. Those stay readable: a node
+ * that has some makes the cluster log keep the bucket (`keepingCommand`), and until then a peer still has the line.
+ */
+function isVacant(parts: BucketsParts, name: string): boolean {
+  const { config, ring, logged, notes, peerSettings } = parts;
+  const { drops } = ring.topology;
+  if (drops?.generations.has(name) !== true || config.buckets.has(name)) return false;
+  if (notes().has(storedNameOf(drops, name))) return false;
+  return logged(name) === undefined || (!peerSettings?.isDeclaredAtPeer(name) && hasHeardMajority(parts));
+}
+
+function keepingCommand(parts: BucketsParts): Command | undefined {
+  const { config, ring, logged, notes, peerSettings } = parts;
+  const { drops } = ring.topology;
   if (drops === undefined) return undefined;
-  for (const bucket of stored) {
+  for (const [bucket, note] of notes()) {
     const name = publicNameOf(bucket);
+    // A bucket whose rows do not fit the defaults is pinned, and so among those of the configuration.
     if (name === bucket || config.buckets.has(name) || bucket !== storedNameOf(drops, name)) continue;
+
+    // A silent member may have a line. That does no harm if the line which the log has seen fits these rows.
+    const entry = logged(name);
+    const fitsLoggedLine = entry !== undefined && isSameDefinition(definitionOf(entry), note);
+    const knowsAllLines = fitsLoggedLine ? hasHeardMajority(parts) : unheardMembers(parts).length === 0;
+    if (!knowsAllLines || peerSettings?.isDeclaredAtPeer(name)) continue;
     return { kind: "bucket", name, settings: { ...config.defaults, inherits: ["read", "write", "hedge"] } };
   }
   return undefined;
+}
+
+function dropCommand(parts: BucketsParts, name: string): DropCommand {
+  const { config, live, ring, logged, peerSettings } = parts;
+  const { isAgreed } = config.buckets.get(name) ?? config.defaults;
+  const entry = logged(name);
+  // The other nodes may have made transactions while this one was down with another cluster file.
+  const mayBeAgreedElsewhere =
+    peerSettings?.isAgreedAtPeer(name) || (entry?.settings.isAgreed && unheardMembers(parts).length > 0);
+  return {
+    kind: "drop-bucket",
+    name,
+    isAgreed: isAgreed === true || mayBeAgreedElsewhere === true,
+    placement: (isAgreed ? undefined : entry?.placement) ?? ring.placementOf(name),
+    isDeclared: (live?.file ?? config).buckets.has(name),
+  };
+}
+
+function orphanCheck({ ring, notes, clusterState }: BucketsParts): Buckets["isOrphaned"] {
+  // The purge asks for each record, and an answer takes a pass over the history.
+  const endedByDrop = new Map<string, boolean>();
+  ring.onTopology(() => endedByDrop.clear());
+  return (bucket) => {
+    const state = clusterState();
+    if (state === undefined || !isForgotten(ring.topology, bucket)) return false;
+    if (!endedByDrop.has(bucket)) endedByDrop.set(bucket, isEndedByDrop(state, bucket));
+    return !endedByDrop.get(bucket) || notes().get(bucket)?.isUnconfirmed === true;
+  };
 }
 
 function outdatedChecks(config: ClusterConfig, ring: Ring): Buckets["outdatedCheck"] {
@@ -202,8 +294,7 @@ export function latticesOf(
 }
 
 function latticeWith(settings: BucketConfig): AnyLattice {
-  if (settings.cells === "register" && !settings.isAgreed) return CLEARABLE_CELLS;
-  const lattice = latticeNamed(latticeNameOf(settings));
+  const lattice = latticeOfStoredType(storedTypeOf(settings));
   assert(lattice !== undefined, "the cluster file was checked for unknown types");
   return lattice;
 }

@@ -18,12 +18,17 @@ interface Service {
  * The services start in this order, and stop in the reverse one. So the cluster log transfers its leadership before peers
  * hear of the stop, and all parts can send messages until they have stopped.
  */
-function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): readonly Service[] {
+function servicesOf(
+  parts: NodeParts,
+  clusterLog: ClusterLog | undefined,
+  definitions: Service = {},
+): readonly Service[] {
   const { incarnation, local, network, background, coordinators, agreement, tokens, feeds, pubsub } = parts;
   return [
     { stop: () => network.rpc.close() },
     incarnation,
     background.jobs,
+    definitions,
     agreement.agreedCells,
     agreement.backupHold,
     coordinators.increments,
@@ -51,6 +56,7 @@ function servicesOf(parts: NodeParts, clusterLog: ClusterLog | undefined): reado
     afterTrees(agreement.expirySweep),
     afterTrees(background.purge),
     afterTrees(local.directory),
+    afterTrees(local.shelf),
     afterTrees(background.bucketPurge),
     afterTrees(agreement.closedBuckets),
     afterTrees(agreement.join),
@@ -70,8 +76,9 @@ export class Lifecycle {
   constructor(
     private readonly parts: NodeParts,
     clusterLog: ClusterLog | undefined,
+    definitions: Service | undefined,
   ) {
-    this.services = servicesOf(parts, clusterLog);
+    this.services = servicesOf(parts, clusterLog, definitions);
   }
 
   /** `onStarted` is called when the Merkle trees are built and all services run. */

@@ -7,7 +7,7 @@
  */
 
 import { nodesOf } from "../cluster-log/next-command.js";
-import { type ClusterState, kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
+import type { ClusterState } from "../cluster-log/state.js";
 import { withOverrides } from "../config/bucket-overrides.js";
 import {
   type BucketConfig,
@@ -17,15 +17,22 @@ import {
   type Hedge,
   type NodeConfig,
   ownersCount,
-  type Replication,
 } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
+import {
+  type NodeAddress,
+  PINNED_PLACEMENT,
+  type SharedSettings,
+  sharedSettingsOf,
+} from "../membership/shared-settings.js";
 import type { NodeId, PeerAddress } from "../ports.js";
+import type { Definition, StoredBucket } from "../replica/stored-buckets.js";
 import { storedNameOf } from "../ring/generations.js";
 import type { Layout } from "../ring/layout.js";
 import { type Ring, replicationText } from "../ring/ring.js";
-import { PHASES, type Topology } from "../ring/topology.js";
+import { firstTopology, PHASES, type Topology } from "../ring/topology.js";
+import { type Definitions, definitionIn, definitionsOf, isMade, placedBuckets } from "./bucket-definitions.js";
 
 type Buckets = Pick<ClusterConfig, "buckets" | "defaults">;
 
@@ -35,6 +42,8 @@ export class LiveConfig {
    * the same map.
    */
   readonly config: ClusterConfig;
+  /** The type and placement of each bucket, as of the last `follow`. */
+  definitions: Definitions;
   /** The buckets of the file as the cluster log would keep them. The defaults have the name "". */
   fileBuckets: ClusterState["buckets"];
   private state: ClusterState | undefined;
@@ -49,25 +58,33 @@ export class LiveConfig {
   ) {
     this.buckets = new Map(file.buckets);
     this.defaults = file.defaults;
-    this.fileBuckets = placedBuckets(file, first, undefined);
+    this.definitions = definitionsOf(file, first, undefined, []);
+    this.fileBuckets = this.definitions.inFile;
     const nodes = { get: () => this.nodes(), enumerable: true };
     const defaults = { get: () => this.defaults, enumerable: true };
     this.config = Object.defineProperties({ ...file, buckets: this.buckets }, { nodes, defaults });
   }
 
   /**
-   * Obeys a state. Returns its topology, with the features by stored names, and with the placements of all buckets that
-   * this node knows under both of their names.
+   * Obeys a state and the notes of stored buckets. Returns the topology, with the features by stored names, and with the
+   * placements of all buckets that this node knows under both of their names.
    */
-  follow(state: ClusterState): Topology {
-    const { topology } = state;
+  follow(state: ClusterState | undefined, notes: Iterable<StoredBucket> = []): Topology {
+    const topology = state?.topology ?? firstTopology(this.first);
     this.state = state;
-    this.fileBuckets = placedBuckets(this.file, this.first, state);
-    const all = allBuckets(this.fileBuckets, state);
+    this.definitions = definitionsOf(this.file, this.first, state, notes);
+    const { all, inFile } = this.definitions;
+    const placed = [...inFile].filter(([, { placement }]) => placement >= 0);
+    this.fileBuckets = new Map(
+      placed.map(([name, line]) => [name, this.isOverruled(name) ? (all.get(name) ?? line) : line]),
+    );
+
     const { buckets, defaults } = replicatedAs(topology[PHASES[topology.phase].reads] as Layout, all);
     this.defaults = defaults;
     this.buckets.clear();
     for (const [name, bucket] of buckets) this.buckets.set(name, withInherited(bucket, defaults));
+    if (state === undefined) return topology;
+
     const placements = new Map([...all].map(([name, { placement }]) => [name, placement]));
     for (const [name, { overrides }] of state.buckets) {
       if (overrides === undefined) continue;
@@ -80,6 +97,45 @@ export class LiveConfig {
       [...all].map(([name, value]) => [storedNameOf(drops, name), value] as const);
     const bucketPlacements = new Map([...placements, ...byStoredName(placements)]);
     return { ...topology, bucketPlacements, ...(features && { features: new Map(byStoredName(features)) }) };
+  }
+
+  /**
+   * The buckets as handshakes announce them, with the replications that their placements had in the first layout, which
+   * never change. Created buckets are left out, since the cluster log tells all nodes about them. So are dropped ones,
+   * whose type may change.
+   */
+  announced(): ClusterConfig {
+    const { state } = this;
+    const { buckets, defaults } = replicatedAs(this.first, this.definitions.all);
+    const isFixed = (name: string) =>
+      !isMade(state?.buckets.get(name)) && !state?.topology.drops?.generations.has(name);
+    return { ...this.file, defaults, buckets: new Map([...buckets].filter(([name]) => isFixed(name))) };
+  }
+
+  /** The settings that peers are told. Where a note has overruled the file, they have the note's definition. */
+  sharedSettings(address?: NodeAddress): SharedSettings {
+    const { all, pinned } = this.definitions;
+    const { buckets } = replicatedAs(this.first, all);
+    const lines = new Map([...this.file.buckets, ...[...buckets].filter(([name]) => pinned.has(name))]);
+    const placements = new Map([...pinned].map((name) => [name, definitionIn(all, name).placement]));
+    return sharedSettingsOf(this.announced(), address, lines, placements);
+  }
+
+  /** Whether earlier `sharedSettings` still hold. The file of a process never changes, but its notes do. */
+  isAnnouncedIn({ buckets, redeclared = new Map() }: SharedSettings): boolean {
+    const { pinned } = this.definitions;
+    const announced = [...buckets, ...redeclared].filter(([, fields]) => fields.has(PINNED_PLACEMENT));
+    return announced.length === pinned.size && announced.every(([name]) => pinned.has(name));
+  }
+
+  /** The definition that the cluster file asks for. */
+  definitionInFile(name: string): Definition {
+    const { all, inFile, misconfigured } = this.definitions;
+    return definitionIn(misconfigured.has(name) ? inFile : all, name);
+  }
+
+  private isOverruled(name: string): boolean {
+    return this.definitions.pinned.has(name) || this.definitions.misconfigured.has(name);
   }
 
   /** The members, and then the nodes that run and wait to be added. */
@@ -118,25 +174,6 @@ function withInherited(bucket: BucketConfig, defaults: BucketConfig): BucketConf
 /** The address of a member that no cluster file names, and that has never run. */
 const NO_ADDRESS = { host: "unknown.invalid", http: 0, peer: 0 };
 
-/**
- * The buckets, with the replications that their placements had in the first layout. Those never change, so they name
- * the placements in the checks of stored rows.
- */
-export function asAtFirst(file: ClusterConfig, first: Layout, state: ClusterState | undefined): ClusterConfig {
-  if (state === undefined) return file;
-  return { ...file, ...replicatedAs(first, allBuckets(placedBuckets(file, first, state), state)) };
-}
-
-/**
- * The buckets of `asAtFirst` as handshakes announce them. Those that operators have made are left out, since the
- * cluster log tells all nodes about them. So are those that were dropped, whose type may change.
- */
-export function asAnnounced(file: ClusterConfig, first: Layout, state: ClusterState | undefined): ClusterConfig {
-  const config = asAtFirst(file, first, state);
-  const isFixed = (name: string) => !isMade(state?.buckets.get(name)) && !state?.topology.drops?.generations.has(name);
-  return { ...config, buckets: new Map([...config.buckets].filter(([name]) => isFixed(name))) };
-}
-
 /** The other members when a node starts. Without a cluster log the nodes of the cluster file count too. */
 export function othersAtStart(config: ClusterConfig, ring: Ring, hasLog: boolean): NodeId[] {
   const ids = hasLog ? nodesOf(ring.topology) : [...ring.members, ...config.nodes].map(({ id }) => id);
@@ -167,73 +204,6 @@ export function wishOf(file: ClusterConfig, first: Layout, state: ClusterState):
     return `${subject} is ${present}, though the cluster file says ${wished}: only \`murmur layout\` changes it`;
   }
   return undefined;
-}
-
-/** A reason why a node does not start with a cluster file. */
-export interface StartRefusal {
-  /** The keys that lead to the setting in the file, such as `["buckets", "carts"]`. */
-  readonly at: readonly (string | number)[];
-  readonly sentence: string;
-}
-
-/** All reasons why a node with this file cannot be part of the cluster that has this state. */
-export function contradictions(file: ClusterConfig, first: Layout, state: ClusterState): StartRefusal[] {
-  if (file.partitions !== first.partitions) {
-    const sentence = `the cluster has ${first.partitions} partitions, and the cluster file says ${file.partitions}: set it back`;
-    return [{ at: ["partitions"], sentence }];
-  }
-  return [...placedBuckets(file, first, state)].flatMap(([name, { settings, placement }]) => {
-    const logged = state.buckets.get(name);
-    const at = ["buckets", name];
-    if (placement < 0) {
-      const remedy = "give it that of another bucket; `murmur layout set` changes a replication";
-      return {
-        at,
-        sentence: `no bucket has the replication ${replicationText(settings.replication)} of the new bucket ${name}: ${remedy}`,
-      };
-    }
-    if (!isMade(logged) || kindOfRows(logged.settings) === kindOfRows(settings)) return [];
-    const made = `the bucket ${name} was made as ${kindOfRows(logged.settings)}`;
-    return {
-      at,
-      sentence: `${made}, and the cluster file says ${kindOfRows(settings)}: remove it from the file, or use a new bucket`,
-    };
-  });
-}
-
-export function isMade(bucket: LoggedBucket | undefined): bucket is LoggedBucket {
-  return bucket !== undefined && bucket.isFromFile !== true;
-}
-
-/** The buckets of the file. One that the log does not know yet lies with those that have the same replication. */
-function placedBuckets(file: Buckets, first: Layout, state: ClusterState | undefined): Map<string, LoggedBucket> {
-  const named = [["", file.defaults] as const, ...file.buckets];
-  const byText = new Map<string, number>();
-  const note = (replication: Replication, placement: number | undefined) => {
-    const text = replicationText(replication);
-    if (placement !== undefined && !byText.has(text)) byText.set(text, placement);
-  };
-  for (const [name, { replication }] of named) note(replication, state?.buckets.get(name)?.placement);
-  for (const { placements } of [state?.topology.old ?? first, first]) {
-    for (const [placement, { replication }] of placements.entries()) note(replication, placement);
-  }
-  return new Map(
-    named.map(([name, settings]) => {
-      const placement = state?.buckets.get(name)?.placement ?? byText.get(replicationText(settings.replication)) ?? -1;
-      return [name, { settings, placement, isFromFile: true }];
-    }),
-  );
-}
-
-/** A file may give other settings to a bucket that an operator has made, but not another type, and none to a table. */
-function allBuckets(fileBuckets: ClusterState["buckets"], state: ClusterState): ClusterState["buckets"] {
-  const all = new Map(fileBuckets);
-  for (const [name, logged] of state.buckets) {
-    const inFile = all.get(name);
-    const fits = inFile !== undefined && kindOfRows(inFile.settings) === kindOfRows(logged.settings);
-    if (isMade(logged) && (!fits || logged.settings.dynamodb !== undefined)) all.set(name, logged);
-  }
-  return all;
 }
 
 function replicatedAs({ placements }: Layout, all: ClusterState["buckets"]): Buckets {

@@ -1,9 +1,10 @@
 /**
  * Connects the cluster log to the other parts of a node, and to the requests of operators.
  */
+
 import { ClusterLog } from "../cluster-log/cluster-log.js";
 import type { ClusterLogApi } from "../cluster-log/log-api.js";
-import { nodesOf } from "../cluster-log/next-command.js";
+import { type Holding, nodesOf } from "../cluster-log/next-command.js";
 import type { StateRecord } from "../cluster-log/records.js";
 import { indexKindsIn } from "../config/bucket-features.js";
 import { isBarred } from "../membership/shared-settings.js";
@@ -11,9 +12,9 @@ import type { NodeId } from "../ports.js";
 import type { Ring } from "../ring/ring.js";
 import type { Progress } from "../ring/topology.js";
 import type { Turn } from "../turn.js";
-import { keepingCommand } from "./buckets.js";
 import type { LiveConfig } from "./live-config.js";
-import type { NodeOptions, NodeParts } from "./wiring.js";
+import type { NodeOptions } from "./node-options.js";
+import type { NodeParts } from "./wiring.js";
 
 interface LoggedNode {
   readonly turn: Turn;
@@ -22,9 +23,11 @@ interface LoggedNode {
   readonly parts: NodeParts;
   readonly stored: StateRecord | undefined;
   progress(): Progress;
+  holdingOf(bucket: string): Holding;
 }
 
-export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNode, options: NodeOptions): ClusterLog {
+export function openLog(node: LoggedNode, options: NodeOptions): ClusterLog {
+  const { turn, ring, live, parts, stored, progress, holdingOf } = node;
   const { self, config, peerSettings } = options;
   const { world } = turn;
   const { rpc, peers } = parts.network;
@@ -48,7 +51,7 @@ export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNod
     if (required.length > 0) world.storage.commit(required, () => {});
     options.onState(record);
     peers.setOthers(nodesOf(state.topology).filter((node) => node !== self));
-    ring.follow(live.follow(state));
+    ring.follow(live.follow(state, parts.local.replica.buckets.all.values()));
   };
   const known = () => peerSettings?.peers ?? config.nodes.map(({ id }) => id);
   const isWaiting = (node: NodeId) => node !== self && !peers.others.includes(node);
@@ -68,7 +71,8 @@ export function openLog({ turn, ring, live, parts, stored, progress }: LoggedNod
     memberAbilities: parts.memberAbilities,
     facts: options.storeFacts,
     fileBuckets: () => live.fileBuckets,
-    keepingCommand: () => keepingCommand(live.config, ring.topology, parts.local.replica.buckets.all.keys()),
+    keepingCommand: parts.buckets.keepingCommand,
+    holdings: (buckets) => new Map(buckets.map((bucket) => [bucket, holdingOf(bucket)])),
   });
 }
 
@@ -102,7 +106,7 @@ export function apiOf(log: ClusterLog, turn: Turn): ClusterLogApi {
     propose: (command, revision, by, done, isWanted) =>
       turn.run(() => log.propose(command, revision, by, after(done), isWanted)),
     read: (done) => turn.run(() => log.read(after(done))),
-    collectReports: (done) => turn.run(() => log.collectReports(true, after(done))),
+    collectReports: (done, buckets) => turn.run(() => log.collectReports(true, after(done), buckets)),
     recover: (by, done) => turn.run(() => log.recover(by, after(done))),
   };
 }

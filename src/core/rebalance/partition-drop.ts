@@ -11,7 +11,7 @@ import { agreementKeyOf, agreementKeysFrom } from "../replica/acceptor.js";
 import { unlessDamaged } from "../replica/damage.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { countOf } from "../replica/merkle/leaves.js";
-import { isSoundRecord, partitionBounds } from "../replica/rows.js";
+import { partitionBounds, stateOfRecord } from "../replica/rows.js";
 import { readSlice, type SliceSize } from "../replica/slice.js";
 import type { PartitionSet } from "../ring/ring.js";
 
@@ -102,12 +102,15 @@ export class PartitionDrop implements Job {
   }
 
   private dropRow({ key, value }: Row, onDone: (isDeleted: boolean) => void): void {
-    const { storage, merkle } = this.parts;
+    const { storage, merkle, replica, shelf } = this.parts;
     // A newcomer takes writes meanwhile, so a newer record may be pending.
     const record = unlessDamaged(() => storage.latest(key), value);
     const onCommitted = (error: unknown) => onDone(error === undefined);
+    const state = record && unlessDamaged(() => stateOfRecord(key, record), undefined);
+    // No replica has taken a stray row, and the purge may not have reached it yet.
+    if (record && state && replica.isStray(key, state)) return shelf.move({ key, value: record }, onCommitted);
     // The digest in a damaged record may not be the one that the tree has.
-    if (record === undefined || isSoundRecord(key, record)) merkle.commit(key, record, undefined, onCommitted);
+    if (record === undefined || state !== undefined) merkle.commit(key, record, undefined, onCommitted);
     else merkle.replace(key, undefined, onCommitted);
   }
 

@@ -41,6 +41,7 @@ import type { Rpc } from "../rpc/rpc.js";
 import { CoveredCells } from "./covered-cells.js";
 import type { DiskNewsExchange } from "./disk-news.js";
 import type { RestoredRows } from "./restored-rows.js";
+import type { Shelf } from "./shelf.js";
 
 /** The parts of a node that a sync uses. */
 export interface SyncParts {
@@ -53,6 +54,7 @@ export interface SyncParts {
   readonly rpc: Rpc;
   readonly ring: Ring;
   readonly replica: Replica;
+  readonly shelf: Shelf;
   readonly marks: Marks;
   readonly merkle: Merkle;
   readonly readiness: Readiness;

@@ -4,15 +4,20 @@
 
 import { jitter, type Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
+import type { AnyLattice } from "../crdt/registry.js";
 import type { Throttle } from "../jobs/throttle.js";
 import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HintCounts, SentHint } from "../replica/hint-index.js";
 import type { HintStore } from "../replica/hints.js";
+import type { Replica } from "../replica/replica.js";
+import { bucketOfRow } from "../replica/rows.js";
+import { canDecode } from "../replica/stored-buckets.js";
 import type { Ring } from "../ring/ring.js";
 import { FIRST_STEP } from "../ring/topology.js";
 import type { MergeResult } from "../rpc/messages.js";
 import type { Rpc } from "../rpc/rpc.js";
+import type { Shelf } from "./shelf.js";
 
 interface HintDeliveryParts {
   readonly clock: Clock;
@@ -25,6 +30,9 @@ interface HintDeliveryParts {
   readonly isAlive: (node: NodeId) => boolean;
   readonly throttle: Throttle;
   readonly ring: Pick<Ring, "step">;
+  readonly replica: Pick<Replica, "isStray" | "isForgotten">;
+  readonly latticeOf: (bucket: string) => AnyLattice;
+  readonly shelf: Pick<Shelf, "keep">;
 }
 
 /** The hints kept for one owner. */
@@ -140,11 +148,12 @@ export class HintDelivery {
     let done = 0;
     for (const [index, { status }] of results.entries()) {
       const hint = sent[index] as SentHint;
-      // Refused for good: the node does not own the row, or the hint is too old (or in the future) by both nodes'
-      // clocks.
-      // Once layouts change, the hint may be for an owner that comes or goes (hint-rerouting.ts).
-      if (status === "refused" && this.parts.ring.step > FIRST_STEP) continue;
-      const isRefused = status === "refused" || (status === "stale" && this.isStale(hint));
+      if (this.isUndeliverable(hint, status)) {
+        this.shelve(target, hint);
+        continue;
+      }
+      // The hint is too old, or in the future, by both nodes' clocks.
+      const isRefused = status === "stale" && this.isStale(hint);
       if (!isRefused && status !== "ok" && status !== "superseded") continue;
       done++;
       if (isRefused) this.parts.meter.count("murmur_hints_dropped_total", { reason: status });
@@ -155,6 +164,25 @@ export class HintDelivery {
     if (this.isStopped) return;
     this.skipped.set(target, (this.skipped.get(target) ?? 0) + results.length - done);
     this.next(target, done > 0 ? 0 : jitter(this.parts.random, hintRetryMs, SPREAD));
+  }
+
+  private isUndeliverable({ entry: { row, state } }: SentHint, status: MergeResult["status"]): boolean {
+    const { replica, ring, latticeOf } = this.parts;
+    // A replica acknowledges the rows of a generation that is over without storing them.
+    if (status === "ok") return replica.isForgotten(row) && replica.isStray(row, state);
+    if (status !== "refused") return false;
+    // Once layouts change, a refused hint may be for an owner that comes or goes (hint-rerouting.ts).
+    return ring.step === FIRST_STEP || replica.isStray(row, state) || !canDecode(latticeOf(bucketOfRow(row)), state);
+  }
+
+  /** The hint may be the only copy of a write at ANY, so it is removed only when the shelf has it. */
+  private shelve(target: NodeId, hint: SentHint): void {
+    const { shelf, hints, meter } = this.parts;
+    shelf.keep(hint.entry.row, hint.entry.state, (error) => {
+      if (error !== undefined || this.isStopped) return;
+      meter.count("murmur_hints_dropped_total", { reason: "refused" });
+      hints.onDelivered(target, hint);
+    });
   }
 
   private isStale({ entry }: SentHint): boolean {

@@ -10,6 +10,7 @@
 
 import { assert } from "../../util/assert.js";
 import { compareBytes, equalBytes } from "../../util/bytes.js";
+import { each } from "../../util/each.js";
 import type { NodeId } from "../ports.js";
 import { writtenAtUs } from "../replica/entry-age.js";
 import { markRowOf } from "../replica/marks.js";
@@ -218,7 +219,8 @@ export class Transfer {
     const isAwaited = ring.topology.leaving.includes(ring.self);
     const entries = answers.flatMap(({ state, isReady }, index): Entry[] => {
       const row = rows[index] as Uint8Array;
-      if (!state) return [];
+      // A stray row goes to the shelf when its partition is deleted.
+      if (!state || replica.isStray(row, state)) return [];
       const lattice = latticeOf(bucketOfRow(row));
       return [
         { row, state, createdAtUs: isReady && isAwaited ? nowUs : writtenAtUs(lattice, lattice.decode(state), nowUs) },
@@ -226,11 +228,19 @@ export class Transfer {
     });
     this.count("pushed", entries.length);
     this.host.call({ kind: "merge", cause: "sync", entries }, ({ results }) => {
-      for (const [index, { row, createdAtUs }] of entries.entries()) {
+      const tooOld: Entry[] = [];
+      for (const [index, entry] of entries.entries()) {
         const status = results[index]?.status;
-        if (status !== "ok" && !(status === "stale" && createdAtUs < nowUs)) this.host.onNotSynced(row);
+        if (status === "stale" && entry.createdAtUs < nowUs) tooOld.push(entry);
+        else if (status !== "ok") this.host.onNotSynced(entry.row);
       }
-      throttle.soon(() => this.run(onMoved));
+      // Such a row may have been deleted since, but it may also be the only copy of a write.
+      const shelve = ({ row, state }: Entry, onDone: (result: undefined) => void) =>
+        this.parts.shelf.keep(row, state, (error) => {
+          if (error !== undefined) this.host.onNotSynced(row);
+          onDone(undefined);
+        });
+      each(tooOld, shelve, () => void throttle.soon(() => this.run(onMoved)));
     });
   }
 

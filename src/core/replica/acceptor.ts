@@ -83,6 +83,7 @@ export interface AcceptorParts {
   readonly isConfirmed: () => boolean;
   /** Why a bucket cannot be used now: a running node takes it for another one; undefined when it can. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
+  readonly isOrphaned?: (bucket: string) => boolean;
   /** Whether this store remembers all that it has promised. */
   readonly isAdmitted: () => boolean;
 }
@@ -204,7 +205,8 @@ export class Acceptor {
   }
 
   private fateOf(row: Uint8Array): "keep" | "delete" | "settle" {
-    if (this.parts.replica.isForgotten(row)) return "delete";
+    // The purge moves the accepted states of an orphaned generation to the shelf.
+    if (this.parts.replica.isForgotten(row)) return this.parts.isOrphaned?.(bucketOfRow(row)) ? "keep" : "delete";
     try {
       const { promised, accepted } = this.read(row, "latest");
       if (promised.timeUs > this.floorUs) return "keep";

@@ -9,7 +9,8 @@ import type { Span } from "../rpc/messages.js";
 import { agreementKeyOf } from "./acceptor.js";
 import { unlessDamaged } from "./damage.js";
 import type { KeyDirectory } from "./directory.js";
-import { bucketOfRow, positionAfter, positionAt, rowBounds, SPACE, TOKEN_MAX } from "./rows.js";
+import { isPageRow } from "./page-rows.js";
+import { bucketOfRow, isSoundRecord, positionAfter, positionAt, rowBounds, SPACE, TOKEN_MAX } from "./rows.js";
 import { readSlice, type SliceSize, shareOfWalk } from "./slice.js";
 
 export interface BucketWalkParts {
@@ -35,7 +36,7 @@ export class BucketWalk {
   constructor(
     private readonly parts: BucketWalkParts,
     readonly bucket: string,
-    private readonly placement: number,
+    readonly placement: number,
     position?: Uint8Array,
     private readonly size: SliceSize = usualSize(parts.limits),
   ) {
@@ -104,4 +105,21 @@ export class BucketWalk {
     if (isLast) this.position = undefined;
     return read;
   }
+}
+
+/** `findRow` runs within one turn, so it gives up after so many short slices. */
+const SEARCH_SLICES_MAX = 8;
+const SEARCH_SLICE: SliceSize = { rowsMax: 16, bytesMax: 256 * 1024 };
+
+/** Looks for a sound row of a bucket. Where the key directory is complete, the first slice tells. */
+export function findRow(parts: BucketWalkParts, bucket: string, placement: number): Row | "none" | "unknown" {
+  const walk = new BucketWalk(parts, bucket, placement, positionAt(placement, 0n, bucket), SEARCH_SLICE);
+  let hasSkipped = false;
+  for (let slice = 0; slice < SEARCH_SLICES_MAX && !walk.isOver; slice++) {
+    const rows = walk.next();
+    const found = rows.find(({ key, value }) => isSoundRecord(key, value) && !isPageRow(key));
+    if (found !== undefined) return found;
+    hasSkipped ||= rows.length > 0;
+  }
+  return walk.isOver && !walk.hasGaps && !hasSkipped ? "none" : "unknown";
 }

@@ -57,6 +57,18 @@ export function isDropped({ step, drops }: WithDrops, stored: string): boolean {
   return began <= step && began !== present?.step;
 }
 
+/** The step at which a generation began; undefined for the one that has no number. */
+export function stepOfGeneration(stored: string): number | undefined {
+  const end = stored.indexOf(SEPARATOR);
+  return end < 0 ? undefined : Number(stored.slice(end + 1));
+}
+
+/** Whether a numbered generation is neither present nor dropped: it began after this topology, or in a lost log. */
+export function isUnknownGeneration(topology: WithDrops, stored: string): boolean {
+  const bucket = publicNameOf(stored);
+  return bucket !== stored && stored !== storedNameOf(topology.drops, bucket) && !isDropped(topology, stored);
+}
+
 /** Whether nothing depends on the records of a generation any more. */
 export function isForgotten(topology: WithDrops, stored: string): boolean {
   return isDropped(topology, stored) && topology.drops?.closed.has(stored) !== true;

@@ -11,6 +11,7 @@ import { nodesOf, type ProgressReports } from "../../core/cluster-log/next-comma
 import { nodeOfVoter } from "../../core/cluster-log/raft-types.js";
 import { type ClusterState, type Command, commandRefusal } from "../../core/cluster-log/state.js";
 import type { NodeId } from "../../core/ports.js";
+import { storedNameOf } from "../../core/ring/generations.js";
 import type { Credentials } from "../edge/access.js";
 import type { CallerWatch } from "../edge/caller-watch.js";
 import type { Edge } from "../edge/edge.js";
@@ -27,6 +28,8 @@ const QUEUES = new WeakMap<Edge, ChangeQueue>();
 
 interface AtNode {
   readonly edge: Edge;
+  /** The bucket about whose keys the nodes are asked for each view: see bucket-keys.ts. */
+  readonly bucket?: string;
 }
 
 /** What shows who has sent a request. */
@@ -61,7 +64,8 @@ export async function localViewOf(call: AtNode): Promise<ClusterView | Problem> 
   if (log instanceof Problem) return log;
   const { node, config, wallMs } = call.edge;
   const askedMs = wallMs();
-  const reports = await new Promise<ProgressReports>((resolve) => log.collectReports(resolve));
+  const asked = call.bucket === undefined ? undefined : [storedNameOf(log.state?.topology.drops, call.bucket)];
+  const reports = await new Promise<ProgressReports>((resolve) => log.collectReports(resolve, asked));
   return {
     self: node.self,
     askedMs,

@@ -17,6 +17,8 @@ type Troubles =
   | "certificateEnds"
   | "dataLoss"
   | "deadRecordGrowth"
+  | "shelvedRecords"
+  | "misconfiguredBuckets"
   | "differences"
   | "missingCopies"
   | "waiting"
@@ -45,6 +47,8 @@ export interface Finding {
     | "change"
     | "copies"
     | "settings"
+    | "bucket"
+    | "shelf"
     | "edits"
     | "levels"
     | "hints"
@@ -102,6 +106,8 @@ export function verdictOf(
     ...clocks,
     ...disksOf(reports),
     ...notReadyOf(waiting),
+    ...misconfiguredOf(reports),
+    ...shelvesOf(reports),
     ...changeOf(reports),
     ...copiesOf(reports),
     ...settingsOf(reports),
@@ -270,6 +276,24 @@ function settingsOf(reports: Reports): Finding[] {
   const remedy = "give all nodes the same file, which `murmur config check` reads, and restart those that had another";
   const what = `${self} and ${first.node} differ in the setting ${first.field}`;
   return [finding("warning", "settings", [self, first.node], `${what}: ${remedy}`)];
+}
+
+function misconfiguredOf(reports: Reports): Finding[] {
+  const [first] = reports.flatMap(({ misconfiguredBuckets = [] }) => misconfiguredBuckets);
+  if (first === undefined) return [];
+  const ids = reports.flatMap(({ self, misconfiguredBuckets }) =>
+    misconfiguredBuckets?.some(({ detail }) => detail === first.detail) ? self : [],
+  );
+  const check = "`murmur config check` names all such lines";
+  return [finding("error", "bucket", ids, `Requests fail at ${named(ids)}, because ${first.detail}; ${check}`)];
+}
+
+function shelvesOf(reports: Reports): Finding[] {
+  const ids = reports.flatMap(({ self, shelvedRecords }) => (shelvedRecords ? self : []));
+  if (ids.length === 0) return [];
+  const records = reports.reduce((sum, { shelvedRecords = 0 }) => sum + shelvedRecords, 0);
+  const what = `The shelf at ${named(ids)} has ${counted(records, "record")} that nobody has deleted and no request can read`;
+  return [finding("warning", "shelf", ids, `${what}: \`murmur shelf list\` shows the buckets, and what to do`)];
 }
 
 /** Hints for nodes that are up. */

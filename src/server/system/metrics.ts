@@ -309,6 +309,8 @@ const TOMBSTONES: Metrics = {
     "murmur_reap_waiting",
   ),
   murmur_tombstone_lag_seconds: gauge("How long the tombstones of the last round of votes had been due."),
+  murmur_shelved_records: gauge("Records on this node's shelf, which nobody has deleted and no request can read."),
+  murmur_misconfigured_buckets: gauge("Buckets that this node refuses, because its cluster file contradicts the data."),
   murmur_dead_records_growing: gauge("1 if `murmur_tombstones_waiting` has grown for a day, and otherwise 0.", {
     cause: Object.keys(GROWTH_CAUSES).join(", "),
   }),

@@ -91,7 +91,7 @@ export function packed(settings: SharedSettings): Uint8Array {
   return deflateRawSync(settingsText(settings));
 }
 
-/** The buckets of a process never change, so all its handshakes share their digest. */
+/** The buckets of a process seldom change, so its handshakes share their digest. */
 const digests = new WeakMap<SharedSettings["buckets"], Uint8Array>();
 
 export function digestOfBuckets({ buckets, redeclared }: SharedSettings): Uint8Array {
@@ -130,8 +130,9 @@ export function mostHelpful(
   difference: Difference | undefined,
   ours: SharedSettings,
   theirs: SharedSettings,
+  settleDisputes: boolean,
 ): Difference | undefined {
-  if (difference === undefined) return conflictOf(ours, theirs);
+  if (difference === undefined) return conflictOf(ours, theirs, settleDisputes);
   if (difference.field !== "layout") return difference;
   return conflictOf(ours, theirs) ?? newReplicationIn(ours, theirs) ?? difference;
 }

@@ -400,7 +400,7 @@ export class Handshake {
     }
     const first = firstDifference(others, theirFacts);
     if (ADOPTED.includes(first?.field ?? "") && (theirSettings.standing?.step ?? 0) > 0) clusterLog?.onOtherLayout();
-    const difference = mostHelpful(first, settings, theirSettings);
+    const difference = mostHelpful(first, settings, theirSettings, this.namedAbilities?.has("holdings") === true);
     if (difference !== undefined || !clusterLog?.isBarred(this.other().from, theirSettings)) return difference;
     return REMOVED;
   }

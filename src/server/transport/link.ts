@@ -181,6 +181,11 @@ export class Link {
     this.connection?.tick();
   }
 
+  /** Ends the connection, so that the link dials again. */
+  reconnect(): void {
+    this.connection?.destroy();
+  }
+
   close(): void {
     this.isClosed = true;
     this.cancelRedial?.();

@@ -170,6 +170,11 @@ export class TcpTransport implements Transport {
     this.acceptor.keepOnly(new Set(this.links.keys()));
   }
 
+  /** Makes a new handshake with each peer, which then has the present settings of this node. */
+  announce(): void {
+    for (const link of this.links.values()) link.reconnect();
+  }
+
   send(to: NodeId, bytes: Uint8Array, lane: Lane = "small"): void {
     assert(to !== this.context.party.self, "a node does not send to itself");
     assert(bytes.length > 0, "a frame holds at least one byte");

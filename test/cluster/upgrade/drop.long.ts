@@ -13,7 +13,7 @@ import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releas
 const release = RELEASES.find(({ commit }) => commit === "0c7edef3") as Release;
 const skip = reasonToSkip(release) ?? false;
 
-test("a node starts with the rows that 0.4.0 has stored across a drop, and deletes only those", {
+test("a node starts with the rows that 0.4.0 has stored across a drop, and shelves only those", {
   skip,
 }, async (context) => {
   const { cluster, nodes } = await createCluster({ nodes: 1, partitions: 4, deadlineMs: 120_000 });

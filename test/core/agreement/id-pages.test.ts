@@ -146,9 +146,15 @@ test("pages show in no feed, range or listing, and do not tell the type of their
   assert.deepEqual(range.ok && range.cells.map(({ sort }) => textOf(sort)), ["cell"]);
   const listing = cluster.list("n1", { bucket: BUCKET, ...QUORUM, after: undefined, keysMax: 10 });
   assert.deepEqual(listing.ok && listing.keys.map(textOf), [HOT]);
-  const buckets = new StoredBuckets(new WalkStorage(), () => latticeNamed("agreed") as AnyLattice);
+  const buckets = new StoredBuckets({
+    storage: new WalkStorage(),
+    notesMax: 10,
+    latticeOf: () => latticeNamed("agreed") as AnyLattice,
+    isDeclared: () => false,
+    lacksClusterState: () => false,
+  });
   buckets.onRow(cluster.pagesAt("n1")[0] as Uint8Array);
-  assert.deepEqual(buckets.names, []);
+  assert.deepEqual([...buckets.all.keys()], []);
 });
 
 test("pages move with their key, also those that are cut during the move", () => {

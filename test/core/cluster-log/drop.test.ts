@@ -453,7 +453,7 @@ test("no replica stores a row whose shape does not fit its bucket", () => {
   );
 });
 
-test("rows of the type that a bucket had before its creation are deleted, and later rows stay", () => {
+test("rows of the type that a bucket had before its creation are shelved, and later rows stay", () => {
   const scene = new Scene({ limits: { scanRowsMax: 16 } });
   scene.fill(20, { level: "ALL" });
   scene.crash("n3");
@@ -463,5 +463,6 @@ test("rows of the type that a bucket had before its creation are deleted, and la
   scene.runUntil(() => scene.ids.every((node) => scene.stored(node).length === 1));
   scene.run(5000);
   assert.deepEqual(scene.keys(), ["new"]);
+  for (const node of scene.ids) assert.equal(scene.member(node).shelf.counts().get(TRIAL), 20);
   assert.equal(whyDiverged(scene), undefined);
 });

@@ -157,14 +157,14 @@ test("new nodes that start before the members join when they meet them", async (
 });
 
 test("a file may name a bucket that was made, but not with another type", async (context) => {
-  const { tryStart, start, stop, run, found } = await hosts(context);
+  const { start, stop, run, found, running } = await hosts(context);
   await found([1]);
   await run(1, "bucket create visits --type counter");
   await stop(1);
-  assert.match(
-    await tryStart(1, [1], "buckets: { visits: { type: map } }\n"),
-    /visits was made as counter.*remove it from/,
-  );
+  await start(1, [1], "buckets: { visits: { type: map } }\n");
+  const refused = await fetch(`${running.get(1)?.httpUrl}/v1/buckets/visits/keys/ada`);
+  assert.match(await refused.text(), /visits was made as counter.*remove it from/);
+  await stop(1);
   await start(1, [1], "buckets: { visits: { type: counter } }\n");
   await run(1, "add visits ada 42");
 });

@@ -6,6 +6,7 @@ import type { NodeId } from "../../../src/core/ports.js";
 import { ALL_AGREEMENTS } from "../../../src/core/replica/acceptor.js";
 import { HintStore } from "../../../src/core/replica/hints.js";
 import { ALL_ROWS } from "../../../src/core/replica/rows.js";
+import { WHOLE_SHELF } from "../../../src/core/replica/shelf-records.js";
 import { computeLayout, type Layout, ownersIn, partitionOf } from "../../../src/core/ring/layout.js";
 import { firstTopology, type Phase, type Topology } from "../../../src/core/ring/topology.js";
 import type { SimCluster, SimClusterOptions } from "../../../src/sim/sim-cluster.js";
@@ -315,6 +316,8 @@ for (const kind of ["files", "snapshot"] as const) {
     it.enter({ ...it.topology, leaving: ["n3"] });
     it.cluster.start("n3");
     it.finish().assertComplete(kept);
+    // The node cannot tell that row from the only copy of a write.
+    assert.equal(it.cluster.member("n3").shelf.read(WHOLE_SHELF).length, 1);
   });
 }
 

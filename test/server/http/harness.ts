@@ -152,6 +152,12 @@ export class FakeStore implements NodeApi, ReportSource {
     this.later(() => done(this.findOutcome));
   }
 
+  readonly shelf: NodeApi["shelf"] = {
+    counts: () => new Map([["carts", 2]]),
+    read: () => [],
+    discard: (_, done) => done(),
+  };
+
   jobs(): readonly JobStatus[] {
     const pass = { records: 5, durationMs: 10, progress: 0.25 };
     const lastPass = { records: 20, durationMs: 4000, endedAgoMs: 60_000 };

@@ -1,15 +1,18 @@
 /** The settings that nodes tell each other as they connect: which differences keep them apart, and which are only told. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { ClusterConfig } from "../../../src/core/config/cluster.js";
 import { PeerSettings } from "../../../src/core/membership/peer-settings.js";
 import {
+  conflictOf,
   differencesOf,
   parseSettings,
   type SharedSettings,
   settingsText,
   sharedSettingsOf,
 } from "../../../src/core/membership/shared-settings.js";
+import { disputeOf } from "../../../src/core/node/bucket-disputes.js";
 import { computeLayout, type Layout } from "../../../src/core/ring/layout.js";
 import { layoutSpecOf } from "../../../src/core/ring/ring.js";
 import { parseClusterFile } from "../../../src/server/cluster-file/cluster-file.js";
@@ -17,6 +20,7 @@ import { factsOf } from "../../../src/server/start.js";
 import { abridged, areTooLong } from "../../../src/server/transport/facts.js";
 import { Handshake, type HandshakeEnd, newInstance, type Party } from "../../../src/server/transport/handshake.js";
 import { SimRandom } from "../../../src/sim/random.js";
+import { SimCluster } from "../../../src/sim/sim-cluster.js";
 
 const random = new SimRandom("settings");
 
@@ -83,7 +87,7 @@ describe("settings in a handshake", () => {
     assert.deepEqual(told, [settingsIn(""), settingsIn(CARTS)]);
   });
 
-  test("a bucket that both know must have the same type, cells and replication", () => {
+  test("nodes connect although they dispute a bucket, unless one is an earlier release or the layouts differ", () => {
     const others = "{ type: row, cells: set }, visits: { type: counter }";
     const cases = [
       ["type: map", "type: siblings", "type: map, siblings"],
@@ -93,7 +97,9 @@ describe("settings in a handshake", () => {
     for (const [here, there, expected] of cases) {
       const file = (carts: string | undefined) => `buckets: { aisles: ${others}, carts: { ${carts} } }\n`;
       const [one] = refusals(meet(party("n1", file(here)), party("n2", file(there))));
-      assert.equal(one, `buckets.carts.${expected}`);
+      assert.equal(one, here?.startsWith("replication") ? `buckets.carts.${expected}` : "accepted");
+      const { field, ours, theirs } = conflictOf(settingsIn(file(here)), settingsIn(file(there))) ?? {};
+      assert.equal(`${field}: ${ours}, ${theirs}`, `buckets.carts.${expected}`);
     }
     assert.deepEqual(refusals(meet(party("n1", "defaults: { type: set }\n"), party("n2", ""))), [
       "defaults.type: set, register",
@@ -146,8 +152,8 @@ describe("settings that are too long to go with the facts", () => {
       assert.deepEqual(told(meet(long, other)), [other.settings, long.settings]);
       assert.deepEqual(told(meet(other, long)), [long.settings, other.settings]);
     }
-    const wrong = measured("n2", "buckets: { carts: { type: set } }\n");
-    const both = ["buckets.carts.type: siblings, set", "buckets.carts.type: set, siblings"];
+    const wrong = measured("n2", "defaults: { type: set }\n");
+    const both = ["defaults.type: register, set", "defaults.type: set, register"];
     assert.deepEqual(refusals(meet(long, wrong)), both);
     assert.deepEqual(refusals(meet(wrong, long)), both.toReversed());
   });
@@ -198,6 +204,9 @@ describe("what a node knows of its peers' settings", () => {
   const warnings: string[] = [];
   const log = { info() {}, warn: (sentence: string) => void warnings.push(sentence) };
   const everybody = () => true;
+  const ring = new SimCluster({ seed: 1, nodes: 3 });
+  const disputeAt = (peerSettings: PeerSettings, name: string, isAlive: () => boolean) =>
+    disputeOf({ peerSettings, ring, isAlive, logged: () => undefined }, name);
 
   test("a bucket is refused until all running nodes know it, wherever it is asked for", () => {
     for (const [self, lines] of [
@@ -207,15 +216,15 @@ describe("what a node knows of its peers' settings", () => {
       const known = new PeerSettings(self, settingsIn(lines), log, () => {});
       known.learn(self === "n1" ? "n3" : "n1", settingsIn(self === "n1" ? "" : CARTS));
       known.learn("n2", settingsIn(CARTS));
-      const refusal = "n3 does not know the bucket carts yet: give it the same cluster.yaml and restart it";
-      assert.equal(known.unknownBucketRefusal("carts", everybody), refusal);
-      assert.equal(known.unknownBucketRefusal("users", everybody), undefined);
+      const refusal = "n3 does not know the bucket carts yet: give it the same cluster.yaml and restart it; it is ";
+      assert.ok(disputeAt(known, "carts", everybody)?.startsWith(refusal));
+      assert.equal(disputeAt(known, "users", everybody), undefined);
       // A node that is down needs not know it; n3 itself cannot tell who else runs.
-      assert.equal(known.unknownBucketRefusal("carts", () => false) === undefined, self === "n1");
+      assert.equal(disputeAt(known, "carts", () => false) === undefined, self === "n1");
       if (self === "n1") known.learn("n3", settingsIn(CARTS));
       else known.learn("n1", settingsIn(""));
       known.learn("n2", undefined);
-      assert.equal(known.unknownBucketRefusal("carts", everybody), undefined);
+      assert.equal(disputeAt(known, "carts", everybody), undefined);
     }
   });
 

@@ -45,7 +45,7 @@ export const HINT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: DELIVER,
-        find: 'const isRefused = status === "refused" ||',
+        find: "const isRefused =",
         replace: 'const isRefused = (status !== "ok" && status !== "superseded") ||',
       },
     ],

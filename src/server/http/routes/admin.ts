@@ -23,6 +23,7 @@ import { LAYOUT_ROUTES } from "./layout.js";
 import { OWNER_ROUTES } from "./owners.js";
 import { PUBSUB_ROUTES } from "./pubsub.js";
 import { ANSWERED, bucketParameter, flagParameter, LIMIT, type Route, route } from "./route.js";
+import { SHELF_ROUTES } from "./shelf.js";
 import { SURVEY_ROUTES } from "./survey.js";
 import { TOKEN_ROUTES } from "./tokens.js";
 
@@ -103,6 +104,7 @@ export const ROUTES: readonly Route[] = [
   ...FEED_ROUTES,
   ...INDEX_ROUTES,
   JOBS_ROUTE,
+  ...SHELF_ROUTES,
   route({
     method: "GET",
     path: "/v1/latency",

@@ -1,6 +1,7 @@
 /**
  * The routes that list the buckets, and change their settings while the cluster runs.
  */
+
 import { isDeepStrictEqual } from "node:util";
 import { BUCKET_NAME_EXPECTED, isBucketName } from "../../../api/address.js";
 import { badRequest, Problem, quoted } from "../../../api/problem.js";
@@ -20,10 +21,10 @@ import {
 import { fixedCountOf, ownersCount } from "../../../core/config/cluster.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
 import { laterRefusal } from "../../layout/altering.js";
+import { mayExist } from "../../layout/bucket-keys.js";
 import { bucketReport } from "../../layout/bucket-origins.js";
 import { type ClusterView, factsOf, settingsOf } from "../../layout/cluster-view.js";
 import { conflict, decideForAll, localViewOf } from "../../layout/deciding.js";
-import { mayExist } from "./generations.js";
 import { asInFile, CHANGEABLE_SETTINGS, type GivenSettings } from "./layout-parameters.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
@@ -111,7 +112,7 @@ async function changeBucket(call: RouteCall<SettingsChange>): Promise<ChangedBuc
   const twice = query.reset === "all" ? undefined : query.reset.find((setting) => given.includes(setting));
   if (twice !== undefined) return badRequest(`${twice} is both set and reset: leave out one of the two`);
   let changed = false;
-  const view = await decideForAll(call, (before) => {
+  const view = await decideForAll({ ...call, bucket: name }, (before) => {
     if (edge.node.isDropped(name)) return edge.unknownBucket(name);
     if (edge.bucket(name).dynamodb !== undefined) {
       return conflict(`the bucket ${name} belongs to DynamoDB's API, and only that changes its settings`);

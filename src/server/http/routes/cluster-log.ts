@@ -1,22 +1,19 @@
 /**
  * The cluster's log: what was done, its recovery, and new buckets.
  */
-import { isDeepStrictEqual } from "node:util";
+
 import { badRequest, Problem } from "../../../api/problem.js";
 import { CLUSTER_LOG, type ClusterLogReport, CREATED_BUCKET } from "../../../api/reports/layout-reports.js";
 import { BEING_FOUNDED, type ClusterLogApi, type ProposalOutcome } from "../../../core/cluster-log/log-api.js";
 import { nodeOfVoter } from "../../../core/cluster-log/raft-types.js";
-import { type Command, kindOfRows } from "../../../core/cluster-log/state.js";
-import { CHANGEABLE, changeableOf, settingText } from "../../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import { indexesFault, indexFault } from "../../../core/config/index-definition.js";
-import { replicationText } from "../../../core/ring/ring.js";
 import { tryParseJson } from "../../../util/exact-json.js";
 import { isObject } from "../../../util/json-value.js";
-import { declarationOf } from "../../cluster-file/bucket-declaration.js";
 import { newBucket } from "../../cluster-file/new-bucket.js";
 import { featuresIn, laterRefusal } from "../../layout/altering.js";
-import { type ClusterView, factsOf, settingsOf } from "../../layout/cluster-view.js";
+import { creation } from "../../layout/bucket-creation.js";
+import { type ClusterView, settingsOf } from "../../layout/cluster-view.js";
 import { clusterLogOf, conflict, decideForAll, operatorOf, problemOfOutcome } from "../../layout/deciding.js";
 import { entriesOf } from "../../layout/history.js";
 import { switchFeed } from "./feeds.js";
@@ -103,11 +100,11 @@ export const CLUSTER_LOG_ROUTES: readonly Route[] = [
         others.writes === "agreed" && written.ttl !== undefined ? call.edge.node.expiryRefusal() : undefined;
       if (tooEarly !== undefined) return conflict(tooEarly);
       let created = false;
-      const view = await decideForAll(call, (view) => {
+      const view = await decideForAll({ ...call, bucket: name }, (view) => {
         const rules = { defaults: settingsOf(view, ""), limits: call.edge.limits };
         const settings = newBucket(written, rules, view.state.topology.old.members);
         if (typeof settings === "string") return badRequest(settings);
-        const command = creation(call, view, name, settings);
+        const command = creation(call.edge, view, name, settings);
         if (command instanceof Problem) return command;
         created = command !== undefined;
         return featuresRefusal(call, view, name, settings) ?? command;
@@ -143,103 +140,4 @@ function featuresRefusal(
 function reportOf(node: string, log: ClusterLogApi, limit: number): ClusterLogReport {
   const entries = entriesOf(log.history()).slice(-limit);
   return { node, leader: log.leader, voters: log.voters.map(nodeOfVoter), entries };
-}
-
-/**
- * The command that creates a bucket, or why it cannot be created. Returns undefined if it exists with these settings.
- */
-function creation(
-  call: RouteCall,
-  view: ClusterView,
-  name: string,
-  settings: BucketConfig,
-): Command | Problem | undefined {
-  // The log still has the placement of a dropped bucket whose line has gone from the file.
-  const wasDropped = view.state.topology.drops?.generations.has(name);
-  const isKnown = (wasDropped ? view.config : view.state).buckets.has(name);
-  const present = settingsOf(view, name);
-  const [was, wanted] = [present, settings].map((each) => replicationText(each.replication));
-  const holder = isKnown || holderOf(view, name);
-  const subject = `the bucket ${name} ${isKnown ? "is there" : `has keys already (at ${holder})`}`;
-  if (holder && kindOfRows(present) !== kindOfRows(settings)) {
-    const remedy =
-      "create one with another name; `murmur export` and `murmur import` copy the keys whose values fit it. " +
-      `Or delete its keys with \`murmur bucket drop ${name}\`, and then create it, or change its line if cluster.yaml has one`;
-    const isSameType = present.type === settings.type && present.cells === settings.cells;
-    const difference = isSameType
-      ? `${present.isAgreed ? "with" : "without"} \`writes: agreed\`, and \`writes\` never changes`
-      : `of the type ${kindOfRows(present)}, not ${kindOfRows(settings)}, and a type never changes`;
-    return conflict(`${subject}, ${difference}: ${remedy}`);
-  }
-  if (featuresIn(view, name).indexes.length > 0 && kindOfRows(present) !== kindOfRows(settings)) {
-    return conflict(`the bucket ${name} has indexes, for the type ${kindOfRows(present)}: drop them first`);
-  }
-  if (holder && was !== wanted) {
-    const command = `murmur layout set --replication ${wanted}${isKnown ? ` --bucket ${name}` : ""}`;
-    return conflict(`${subject}, with the replication ${was}: \`${command}\` changes that`);
-  }
-  if (!isKnown) {
-    const command = { kind: "bucket", name, settings } as const;
-    const keepsRows = kindOfRows(present) === kindOfRows(settings) && was === wanted;
-    return keepsRows || call.edge.node.isDropped(name) ? command : inNewGeneration(call, view, command);
-  }
-  // A program that creates its buckets at each start must not fail because an operator has changed one since.
-  const differing = differences(present, settings);
-  if (differing.length === 0 || differences(present.withoutOverrides ?? present, settings).length === 0)
-    return undefined;
-  const names = differing.join(", ").replaceAll("Ms", "");
-  if (!differing.includes("clientStamps") && !differing.includes("coalesceMs")) {
-    return conflict(
-      `${subject}, and differs in ${names}: \`murmur bucket set ${name} ${flagsFor(present, settings)}\` changes that`,
-    );
-  }
-  const line = declarationOf(name, settings, settingsOf(view, ""));
-  const remedy = `write \`${line}\` under buckets in cluster.yaml, beside other settings that it has there, and restart one node after the other`;
-  return conflict(`${subject}, and differs in ${names}: ${remedy}`);
-}
-
-/**
- * Until its creation, requests take a bucket for one with the default settings. If those would store other rows, the bucket
- * begins in a generation of its own, as after a drop, so that the requests which are under way never meet its rows.
- */
-function inNewGeneration(
-  { edge }: RouteCall,
-  view: ClusterView,
-  command: Extract<Command, { kind: "bucket" }>,
-): Command | Problem {
-  const { state, reports } = view;
-  const owners = state.topology.old.owners[state.buckets.get("")?.placement ?? 0] ?? [];
-  const silent = owners.find((nodes) => !nodes.some((node) => reports.has(node)));
-  if (silent !== undefined) {
-    const cause = `${silent.join(", ")} may have keys of ${command.name} with the default settings, which its creation would delete`;
-    return new Problem("unavailable", `${cause}: start ${silent.length === 1 ? "that node" : "one of these nodes"}`);
-  }
-  const numbered = { ...command, isDisposable: true } as const;
-  // A node with very many buckets does not name them, and releases before 0.4.0 know no generations.
-  const areAllNamed = [...reports.keys()].every((node) => factsOf(view, node).buckets !== undefined);
-  return areAllNamed && edge.reports.clusterLog()?.releaseRefusal(numbered) === undefined ? numbered : command;
-}
-
-function differences(present: BucketConfig, wanted: BucketConfig): (keyof BucketConfig)[] {
-  return (["consistency", "hedge", "ttlMs", "clientStamps", "coalesceMs"] as const)
-    .filter((field) => field !== "hedge" || !wanted.inherits?.includes(field))
-    .filter((field) => !isDeepStrictEqual(present[field], wanted[field]));
-}
-
-/** The options of `murmur bucket set` that give a bucket the wanted settings. */
-function flagsFor(present: BucketConfig, wanted: BucketConfig): string {
-  const hedge = wanted.inherits?.includes("hedge") ? present.hedge : wanted.hedge;
-  return CHANGEABLE.flatMap((name) => {
-    const text = settingText(changeableOf({ ...wanted, hedge }), name);
-    if (text === settingText(changeableOf(present), name)) return [];
-    return `--${name === "hedgeBudget" ? "hedge-budget" : name} ${text.includes("(") ? `'${text}'` : text}`;
-  }).join(" ");
-}
-
-/** A node that has keys of the bucket. One that is two steps behind its last drop still tells of the dropped keys. */
-function holderOf(view: ClusterView, name: string): string | undefined {
-  const dropStep = view.state.topology.drops?.generations.get(name)?.step ?? 0;
-  return [...view.reports].find(
-    ([node, { step }]) => step + 1 >= dropStep && factsOf(view, node).buckets?.includes(name),
-  )?.[0];
 }

@@ -8,9 +8,10 @@ import { badRequest, Problem } from "../../../api/problem.js";
 import { DROPPED_BUCKET, type DroppedBucket } from "../../../api/reports/layout-reports.js";
 import { type ClusterState, isLater, type Position, positionOf } from "../../../core/cluster-log/state.js";
 import { awaitsFence } from "../../../core/ring/generations.js";
+import { mayExist } from "../../layout/bucket-keys.js";
 import { generationOf } from "../../layout/cluster-view.js";
 import { type Decider, decide, localViewOf } from "../../layout/deciding.js";
-import { DROP_PARAMETERS, type DropQuery, isMeant, mayExist, NONE } from "./generations.js";
+import { DROP_PARAMETERS, type DropQuery, isMeant, NONE } from "./generations.js";
 import { type Route, type RouteCall, route } from "./route.js";
 
 /** The drop holds in any case, so the answer waits no longer for slow nodes. */
@@ -38,7 +39,7 @@ async function dropBucket(call: RouteCall<DropQuery>, bucket: string): Promise<D
   const generationIn = (state: ClusterState) =>
     call.query.generation === undefined && isVacantIn(state, bucket) ? NONE : generationOf(state, bucket);
   let dropped = false;
-  const view = await decide(call, (before) => {
+  const view = await decide({ ...call, bucket }, (before) => {
     dropped = false;
     if (mayExist(before, bucket)) {
       const meant = isMeant(call, before, `the bucket ${bucket}`, generationIn);

@@ -9,7 +9,8 @@ import { GENERATIONS } from "../../../api/reports/layout-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { mayBeLate } from "../../edge/caller-watch.js";
 import { featuresIn } from "../../layout/altering.js";
-import { type ClusterView, factsOf, generationOf } from "../../layout/cluster-view.js";
+import { mayExist } from "../../layout/bucket-keys.js";
+import { type ClusterView, generationOf } from "../../layout/cluster-view.js";
 import { freshViewOf } from "../../layout/deciding.js";
 import { type Parameter, type Route, type RouteCall, route } from "./route.js";
 
@@ -47,7 +48,7 @@ export const GENERATIONS_ROUTE: Route = route({
   problems: ["bad-request", "forbidden", "unavailable"],
   async handle(call) {
     const bucket = call.path.slice(call.path.lastIndexOf("/") + 1);
-    const view = isBucketName(bucket) ? await freshViewOf(call) : badRequest(BUCKET_NAME_EXPECTED);
+    const view = isBucketName(bucket) ? await freshViewOf({ ...call, bucket }) : badRequest(BUCKET_NAME_EXPECTED);
     if (view instanceof Problem) return view;
     const { feed, indexes } = featuresIn(view, bucket);
     return {
@@ -63,13 +64,6 @@ export const GENERATIONS_ROUTE: Route = route({
 
 /** The generation of what does not exist. A drop that names it drops nothing. */
 export const NONE = 0;
-
-export function mayExist(view: ClusterView, bucket: string): boolean {
-  const { state, config, reports } = view;
-  if (config.buckets.has(bucket) || state.buckets.has(bucket) || state.topology.features?.has(bucket)) return true;
-  // A node with very many buckets does not name them.
-  return [...reports.keys()].some((node) => factsOf(view, node).buckets?.includes(bucket) !== false);
-}
 
 /**
  * Whether the present generation of `what` is the one that a drop means. A caller that has named none gets a refusal in

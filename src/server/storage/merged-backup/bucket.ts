@@ -3,10 +3,14 @@
  * have another meaning there.
  */
 import type { ClusterState } from "../../../core/cluster-log/state.js";
-import { type BucketConfig, latticeNameOf } from "../../../core/config/cluster.js";
-import { agreed } from "../../../core/crdt/agreed.js";
-import { type AnyLattice, CLEARABLE_CELLS, latticeNamed, ROW } from "../../../core/crdt/registry.js";
-import type { StoredBucket } from "../../../core/replica/stored-buckets.js";
+import type { BucketConfig } from "../../../core/config/cluster.js";
+import type { AnyLattice } from "../../../core/crdt/registry.js";
+import {
+  kindOfStoredType,
+  latticeOfStoredType,
+  type StoredBucket,
+  storedTypeOf,
+} from "../../../core/replica/stored-buckets.js";
 import { storedNameOf } from "../../../core/ring/generations.js";
 import { BackupError } from "../backup-folder.js";
 
@@ -37,7 +41,7 @@ export function bucketInBackup(
       storedName,
       placement: note.placement,
       lattice: latticeOf(note.type),
-      kind: kindOf(note.type),
+      kind: kindOfStoredType(note.type),
       isKnown: true,
     };
   const declared = state?.buckets.get(name);
@@ -46,21 +50,12 @@ export function bucketInBackup(
   const logged = declared ?? state?.buckets.get("");
   if (logged === undefined) return undefined;
   const { placement, settings } = logged;
-  const lattice = latticeOf(`${settings.type === ROW ? OF_CELLS : ""}${latticeNameOf(settings)}`);
+  const lattice = latticeOf(storedTypeOf(settings));
   return { storedName, placement, lattice, kind: settings, isKnown: declared !== undefined };
 }
 
-const OF_CELLS = `${ROW} of `;
-
-function kindOf(noted: string): BackedUpBucket["kind"] {
-  const name = noted.replace(OF_CELLS, "");
-  const isAgreed = name === agreed.name;
-  const type = isAgreed ? "register" : name;
-  return name === noted ? { type, cells: undefined, isAgreed } : { type: ROW, cells: type, isAgreed };
-}
-
 function latticeOf(type: string): AnyLattice {
-  const lattice = type === OF_CELLS + CLEARABLE_CELLS.name ? CLEARABLE_CELLS : latticeNamed(type.replace(OF_CELLS, ""));
+  const lattice = latticeOfStoredType(type);
   if (lattice !== undefined) return lattice;
   throw new BackupError(`the bucket has the type ${type}, which only a newer version of MurmurDB knows: use that one`);
 }

@@ -16,7 +16,7 @@ import {
 } from "../../../core/config/bucket-overrides.js";
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import { fieldsOf } from "../../../core/membership/shared-settings.js";
-import { isMade } from "../../../core/node/live-config.js";
+import { isMade } from "../../../core/node/bucket-definitions.js";
 import { publicNameOf } from "../../../core/ring/generations.js";
 import { FIXED_KEYS, featureSettings, KEYS_IN_FILE, keysOfCreation } from "../../layout/bucket-origins.js";
 import type { BackedUpBucket } from "./bucket.js";

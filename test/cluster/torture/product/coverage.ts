@@ -19,6 +19,7 @@ const MESSAGES = "messages are not stored, so there is nothing for a model; clie
 const LOSS =
   "it needs the loss of most disks, which no model survives; cluster/disks.long.ts and cli/log.long.ts test it";
 const LAYOUTS = "the simulator draws other racks, weights and replications, and changes that are taken back";
+const SHELF = "no episode may shelve a key; cluster/definitions.long.ts tests it";
 const LOCKS = "a lock is a series of conditional writes, which are drawn; client/locks.long.ts tests its timing";
 
 export const COVERAGE = {
@@ -60,6 +61,7 @@ export const COVERAGE = {
       "it changes only what a node logs": "POST /v1/log-level",
       [LAYOUTS]: "POST /v1/layout/set, POST /v1/layout/cancel, DELETE /v1/layout/plan",
       [LOSS]: "POST /v1/data-loss/accept, POST /v1/log/recover",
+      [SHELF]: "DELETE /v1/shelf/{bucket}",
       [MESSAGES]: "POST /v1/publish, PUT /v1/subscribe/{stream}, DELETE /v1/subscribe/{stream}",
     },
   },
@@ -73,7 +75,7 @@ export const COVERAGE = {
     readOnly: `
       config limits, keys, range, set has, set size, map field, map size, bucket list, find, index list, changes, health,
       info, status, jobs, watch, latency, slow, top, conflicts, ok-to-stop, ring, owners, layout status, log show,
-      token list, buckets, version`,
+      token list, shelf list, shelf export, buckets, version`,
     excused: {
       "it sends the same request as a command that is drawn": "map add, map edit, resolve",
       "it runs other commands, or works on nodes and keys of its own": "shell, bench, lesson, simulate",
@@ -84,6 +86,7 @@ export const COVERAGE = {
       "it changes only what a node logs": "log-level",
       [LAYOUTS]: "layout set, layout plan, layout cancel",
       [LOSS]: "accept-data-loss, log recover",
+      [SHELF]: "shelf discard",
       [LOCKS]: "lock",
     },
   },

@@ -1,0 +1,152 @@
+/**
+ * Which definition, that is which type and placement, each bucket has at one node. The first of these decides:
+ *
+ * 1. the cluster log, if a command has created the bucket;
+ * 2. the node's note of the present generation, because rows exist in that definition;
+ * 3. the bucket's line in the cluster file, or else the defaults.
+ *
+ * So no edit of a file changes how stored rows are read. A node whose file says something else is *misconfigured* for
+ * that bucket: it serves as a replica, but coordinates no requests, since its clients may count on the file.
+ */
+
+import { type ClusterState, kindOfRows, type LoggedBucket } from "../cluster-log/state.js";
+import type { BucketConfig, ClusterConfig, Replication } from "../config/cluster.js";
+import { indexesFault } from "../config/index-definition.js";
+import {
+  type Definition,
+  isSameDefinition,
+  kindOfStoredType,
+  type StoredBucket,
+  storedTypeOf,
+} from "../replica/stored-buckets.js";
+import { publicNameOf, storedNameOf } from "../ring/generations.js";
+import type { Layout } from "../ring/layout.js";
+import { replicationText } from "../ring/ring.js";
+
+type FileBuckets = Pick<ClusterConfig, "buckets" | "defaults">;
+
+/** All names are public ones. The defaults have the name "". */
+export interface Definitions {
+  /** The buckets as the node serves them. */
+  readonly all: ClusterState["buckets"];
+  /** The buckets as the cluster file has them. A replication that no placement has gives the placement -1. */
+  readonly inFile: ClusterState["buckets"];
+  /** The buckets in which a note has overruled the file. */
+  readonly pinned: ReadonlySet<string>;
+  /** For each misconfigured bucket, a sentence with both definitions and the remedy. */
+  readonly misconfigured: ReadonlyMap<string, string>;
+}
+
+export function definitionsOf(
+  file: FileBuckets,
+  first: Layout,
+  state: ClusterState | undefined,
+  notes: Iterable<StoredBucket>,
+): Definitions {
+  const inFile = placedBuckets(file, first, state);
+  const defaults = inFile.get("") as LoggedBucket;
+  const layout = state?.topology.old ?? first;
+  const all = new Map(inFile);
+  const pinned = new Set<string>();
+  const misconfigured = new Map<string, string>();
+
+  for (const [name, line] of inFile) {
+    if (line.placement >= 0) continue;
+    all.set(name, { ...line, placement: defaults.placement });
+    misconfigured.set(name, unplacedText(name, line.settings));
+  }
+
+  for (const note of notes) {
+    const name = publicNameOf(note.bucket);
+    const line = inFile.get(name) ?? defaults;
+    const logged = state?.buckets.get(name);
+    const isPresent = note.bucket === storedNameOf(state?.topology.drops, name);
+    if (!isPresent || isMade(logged) || isSameDefinition(note, definitionOf(line))) continue;
+    const { settings } = inFile.get(name) ?? logged ?? defaults;
+    all.set(name, { settings: withType(settings, note.type), placement: note.placement, isFromFile: true });
+    pinned.add(name);
+    // The log keeps the placement of the first line that it saw, even if that line has been corrected since.
+    const isLineRight = inFile.has(name) && settingsText(line.settings) === definitionText(note, layout);
+    if (!isLineRight) misconfigured.set(name, storedText(name, definitionText(note, layout), line.settings));
+  }
+
+  for (const [name, logged] of state?.buckets ?? []) {
+    if (!isMade(logged)) continue;
+    const line = inFile.get(name);
+    // A file may give other settings to a created bucket, but not another type, and none to a table.
+    const hasOtherType = line !== undefined && kindOfRows(line.settings) !== kindOfRows(logged.settings);
+    if (line === undefined || hasOtherType || logged.settings.dynamodb !== undefined) all.set(name, logged);
+    if (hasOtherType) misconfigured.set(name, createdText(name, logged.settings, line.settings));
+  }
+  return { all, inFile, pinned, misconfigured };
+}
+
+/** Whether a command has created the bucket, so that the cluster log decides its definition. */
+export function isMade(bucket: LoggedBucket | undefined): bucket is LoggedBucket & { readonly isFromFile?: false } {
+  return bucket !== undefined && bucket.isFromFile !== true;
+}
+
+export function definitionOf({ settings, placement }: LoggedBucket): Definition {
+  return { type: storedTypeOf(settings), placement };
+}
+
+/** The definition of a bucket, or that of the defaults if it is not among these. */
+export function definitionIn(buckets: ClusterState["buckets"], name: string): Definition {
+  return definitionOf(buckets.get(name) ?? (buckets.get("") as LoggedBucket));
+}
+
+/** A definition in the words of the cluster file. */
+export function definitionText({ type, placement }: Definition, { placements }: Layout): string {
+  return settingsText({ ...kindOfStoredType(type), replication: placements[placement]?.replication ?? 0 });
+}
+
+function settingsText(settings: Pick<BucketConfig, "type" | "cells" | "isAgreed" | "replication">): string {
+  return `${kindOfRows(settings)} ${settings.isAgreed ? "and" : "with"} replication ${replicationText(settings.replication)}`;
+}
+
+/** The buckets of the file. One that the log does not know yet lies with those that have the same replication. */
+export function placedBuckets(
+  file: FileBuckets,
+  first: Layout,
+  state: ClusterState | undefined,
+): Map<string, LoggedBucket> {
+  const named = [["", file.defaults] as const, ...file.buckets];
+  const byText = new Map<string, number>();
+  const note = (replication: Replication, placement: number | undefined) => {
+    const text = replicationText(replication);
+    if (placement !== undefined && !byText.has(text)) byText.set(text, placement);
+  };
+  for (const [name, { replication }] of named) note(replication, state?.buckets.get(name)?.placement);
+  for (const { placements } of [state?.topology.old ?? first, first]) {
+    for (const [placement, { replication }] of placements.entries()) note(replication, placement);
+  }
+  return new Map(
+    named.map(([name, settings]) => {
+      const placement = state?.buckets.get(name)?.placement ?? byText.get(replicationText(settings.replication)) ?? -1;
+      return [name, { settings, placement, isFromFile: true }];
+    }),
+  );
+}
+
+/** The settings with another type, and without those that belong to their own type. */
+function withType(settings: BucketConfig, storedType: string): BucketConfig {
+  if (storedTypeOf(settings) === storedType) return settings;
+  const retyped = { ...settings, ...kindOfStoredType(storedType), mergeFile: undefined, coalesceMs: undefined };
+  const canKeepIndexes = indexesFault(retyped, Object.entries(settings.indexes ?? {})) === undefined;
+  return canKeepIndexes ? retyped : { ...retyped, indexes: undefined };
+}
+
+function unplacedText(name: string, { replication }: BucketConfig): string {
+  const remedy = "give it that of another bucket, and restart the node; `murmur layout set` changes a replication";
+  return `no bucket has the replication ${replicationText(replication)} of the new bucket ${name}: ${remedy}`;
+}
+
+function storedText(name: string, stored: string, line: BucketConfig): string {
+  const remedy = `set it back and restart the node, or delete the keys with \`murmur bucket drop ${name}\``;
+  return `bucket ${name} was stored as ${stored}, and the cluster file says ${settingsText(line)}: ${remedy}`;
+}
+
+function createdText(name: string, created: BucketConfig, line: BucketConfig): string {
+  const remedy = `remove it from the file and restart the node, or delete the keys with \`murmur bucket drop ${name}\``;
+  return `the bucket ${name} was made as ${kindOfRows(created)}, and the cluster file says ${kindOfRows(line)}: ${remedy}`;
+}

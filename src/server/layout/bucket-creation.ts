@@ -1,0 +1,110 @@
+/**
+ * Decides whether a bucket may be created with some settings, and by which command of the cluster log.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { Problem } from "../../api/problem.js";
+import { type Command, kindOfRows } from "../../core/cluster-log/state.js";
+import { CHANGEABLE, changeableOf, settingText } from "../../core/config/bucket-overrides.js";
+import type { BucketConfig } from "../../core/config/cluster.js";
+import { replicationText } from "../../core/ring/ring.js";
+import { declarationOf } from "../cluster-file/bucket-declaration.js";
+import type { Edge } from "../edge/edge.js";
+import { featuresIn } from "./altering.js";
+import { holderOf, unknownReplicas } from "./bucket-keys.js";
+import { type ClusterView, settingsOf } from "./cluster-view.js";
+import { conflict } from "./deciding.js";
+
+/**
+ * The command that creates a bucket, or why it cannot be created. Returns undefined if it exists with these settings.
+ */
+export function creation(
+  edge: Edge,
+  view: ClusterView,
+  name: string,
+  settings: BucketConfig,
+): Command | Problem | undefined {
+  // The log still has the placement of a dropped bucket whose line has gone from the file.
+  const wasDropped = view.state.topology.drops?.generations.has(name);
+  const isKnown = (wasDropped ? view.config : view.state).buckets.has(name);
+  const present = settingsOf(view, name);
+  const [was, wanted] = [present, settings].map((each) => replicationText(each.replication));
+  const holder = isKnown || holderOf(view, name);
+  // The keys at a peer may have another definition than the one that this node would compare with.
+  const doubt = holder && !isKnown ? edge.node.unknownBucket(name) : undefined;
+  if (doubt !== undefined) return new Problem("unavailable", doubt);
+  const subject = `the bucket ${name} ${isKnown ? "is there" : `has keys already (at ${holder})`}`;
+  if (holder && kindOfRows(present) !== kindOfRows(settings)) {
+    const remedy =
+      "create one with another name; `murmur export` and `murmur import` copy the keys whose values fit it. " +
+      `Or delete its keys with \`murmur bucket drop ${name}\`, and then create it, or change its line if cluster.yaml has one`;
+    const isSameType = present.type === settings.type && present.cells === settings.cells;
+    const difference = isSameType
+      ? `${present.isAgreed ? "with" : "without"} \`writes: agreed\`, and \`writes\` never changes`
+      : `of the type ${kindOfRows(present)}, not ${kindOfRows(settings)}, and a type never changes`;
+    return conflict(`${subject}, ${difference}: ${remedy}`);
+  }
+  if (featuresIn(view, name).indexes.length > 0 && kindOfRows(present) !== kindOfRows(settings)) {
+    return conflict(`the bucket ${name} has indexes, for the type ${kindOfRows(present)}: drop them first`);
+  }
+  if (holder && was !== wanted) {
+    const command = `murmur layout set --replication ${wanted}${isKnown ? ` --bucket ${name}` : ""}`;
+    return conflict(`${subject}, with the replication ${was}: \`${command}\` changes that`);
+  }
+  if (!isKnown) {
+    const command = { kind: "bucket", name, settings } as const;
+    const keepsRows = kindOfRows(present) === kindOfRows(settings) && was === wanted;
+    // A dropped bucket has had no defaults, so its rows would be those of a line that this node lacks.
+    return keepsRows && (holder || !wasDropped) ? command : withoutKeys(edge, view, command);
+  }
+  // A program that creates its buckets at each start must not fail because an operator has changed one since.
+  const differing = differences(present, settings);
+  if (differing.length === 0 || differences(present.withoutOverrides ?? present, settings).length === 0)
+    return undefined;
+  const names = differing.join(", ").replaceAll("Ms", "");
+  if (!differing.includes("clientStamps") && !differing.includes("coalesceMs")) {
+    return conflict(
+      `${subject}, and differs in ${names}: \`murmur bucket set ${name} ${flagsFor(present, settings)}\` changes that`,
+    );
+  }
+  const line = declarationOf(name, settings, settingsOf(view, ""));
+  const remedy = `write \`${line}\` under buckets in cluster.yaml, beside other settings that it has there, and restart one node after the other`;
+  return conflict(`${subject}, and differs in ${names}: ${remedy}`);
+}
+
+/**
+ * The creation of a bucket that must have no keys.
+ *
+ * Until its creation, requests take a bucket for one with the default settings. If those would store other rows, the bucket
+ * begins in a generation of its own, as after a drop, so that the requests which are under way never meet its rows.
+ */
+function withoutKeys(edge: Edge, view: ClusterView, command: Extract<Command, { kind: "bucket" }>): Command | Problem {
+  const unknown = unknownReplicas(view, command.name);
+  if (unknown !== undefined) {
+    const cause = `${unknown.join(", ")} may have keys of ${command.name} with other settings, which its creation would hide`;
+    const which = unknown.length === 1 ? "that node" : "one of these nodes";
+    const isUp = unknown.some((node) => view.reports.has(node));
+    const remedy = isUp ? `try again when ${which} is ready and runs release 0.6.0 or later` : `start ${which}`;
+    return new Problem("unavailable", `${cause}: ${remedy}`);
+  }
+  if (view.state.topology.drops?.generations.has(command.name)) return command;
+
+  const numbered = { ...command, isDisposable: true } as const;
+  // Releases before 0.4.0 know no generations.
+  return edge.reports.clusterLog()?.releaseRefusal(numbered) === undefined ? numbered : command;
+}
+
+function differences(present: BucketConfig, wanted: BucketConfig): (keyof BucketConfig)[] {
+  return (["consistency", "hedge", "ttlMs", "clientStamps", "coalesceMs"] as const)
+    .filter((field) => field !== "hedge" || !wanted.inherits?.includes(field))
+    .filter((field) => !isDeepStrictEqual(present[field], wanted[field]));
+}
+
+/** The options of `murmur bucket set` that give a bucket the wanted settings. */
+function flagsFor(present: BucketConfig, wanted: BucketConfig): string {
+  const hedge = wanted.inherits?.includes("hedge") ? present.hedge : wanted.hedge;
+  return CHANGEABLE.flatMap((name) => {
+    const text = settingText(changeableOf({ ...wanted, hedge }), name);
+    if (text === settingText(changeableOf(present), name)) return [];
+    return `--${name === "hedgeBudget" ? "hedge-budget" : name} ${text.includes("(") ? `'${text}'` : text}`;
+  }).join(" ");
+}
