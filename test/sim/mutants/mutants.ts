@@ -5,6 +5,7 @@ import { BACKUP_EXPORT_MUTANTS } from "./backup-export-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
 import { DEAD_VALUE_MUTANTS } from "./dead-value-mutants.js";
+import { DEFINITION_MUTANTS } from "./definition-mutants.js";
 import { DIRECTORY_MUTANTS } from "./directory-mutants.js";
 import { DROP_MUTANTS } from "./drop-mutants.js";
 import { EXPIRY_MUTANTS } from "./expiry-mutants.js";
@@ -61,6 +62,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPRESSION_MUTANTS,
   ...HOLD_MUTANTS,
   ...DROP_MUTANTS,
+  ...DEFINITION_MUTANTS,
   ...SLOW_MUTANTS,
   ...BACKUP_EXPORT_MUTANTS,
   ...FEED_MUTANTS,

@@ -1,0 +1,96 @@
+/** The definitions of buckets and the shelf, each time with a guess in the place of a guard. Release 0.5.0 made them all. */
+import type { DirectedMutant } from "./mutant.js";
+
+const BUCKETS = "core/node/buckets.js";
+const DISPUTES = "core/node/bucket-disputes.js";
+const SEARCH = "sim/definitions/search.test";
+const SHELF = "core/repair/shelf.test";
+
+function mutant(
+  name: string,
+  defect: string,
+  killedBy: DirectedMutant["killedBy"],
+  ...edits: readonly (readonly [file: string, find: string, replace: string])[]
+): DirectedMutant {
+  return {
+    name: `definition-${name}`,
+    defect,
+    killedBy,
+    edits: edits.map(([file, find, replace]) => ({ file, find, replace })),
+  };
+}
+
+export const DEFINITION_MUTANTS: readonly DirectedMutant[] = [
+  mutant(
+    "without-placement",
+    "nodes compare the type of a bucket, but not its replication",
+    [SEARCH, "from a dropped bucket"],
+    [DISPUTES, "&& placementIn(ours) === placementIn(theirs)", ""],
+  ),
+  mutant(
+    "by-cut-lists",
+    "a list of buckets that was left out counts as empty",
+    [SEARCH, "from an unused log"],
+    ["server/layout/bucket-keys.js", "report.holdings?.get(storedNameOf(drops, name))", "undefined"],
+    ["server/layout/bucket-keys.js", "const { buckets } = factsOf", "const { buckets = [] } = factsOf"],
+  ),
+  mutant(
+    "from-an-old-file",
+    "a node without a line ignores silent peers, and creates the bucket from its defaults",
+    [SEARCH, "keys that one node lacks"],
+    [DISPUTES, "(isCredible ?", "(true ?"],
+    [BUCKETS, "if (!knowsAllLines || peerSettings?.isDeclaredAtPeer(name))", "if (false)"],
+  ),
+  mutant(
+    "stops-the-start",
+    "a wrong line keeps a node from starting",
+    [SEARCH, "from a declared bucket"],
+    [
+      "server/data-directory.js",
+      "settingMismatches(storage, config, opened.layout)",
+      "misconfiguredBuckets(storage, file)",
+    ],
+  ),
+  mutant(
+    "deletes-misfits",
+    "rows that do not fit their bucket are deleted",
+    [SEARCH, "rows from before a creation"],
+    ["core/repair/bucket-purge.js", "if (isSound && !isMeantByDrop)", "if (false)"],
+  ),
+  mutant(
+    "drops-lost-generations",
+    "a generation that the log lacks counts as dropped",
+    [SHELF, "further creations"],
+    [BUCKETS, "isEndedByDrop(state, bucket)", "true"],
+  ),
+  mutant(
+    "drops-blind-writes",
+    "a drop takes the later writes of a node without a state",
+    [SHELF, "under a dropped name"],
+    [BUCKETS, "|| notes().get(bucket)?.isUnconfirmed === true", ""],
+  ),
+  mutant(
+    "drops-hints",
+    "a hint that no replica stores is deleted",
+    [SHELF, "only copy"],
+    ["core/repair/hint-delivery.js", "if (this.isUndeliverable(hint, status))", "if (false)"],
+  ),
+  mutant(
+    "trusts-missing-notes",
+    "a bucket without a note has no rows",
+    [SHELF, "is damaged"],
+    ["core/node/definition-upkeep.js", "if (!isQuick && this.notes.isComplete)", "if (true)"],
+  ),
+  mutant(
+    "agreed-by-files",
+    "only the files that a node has seen tell whether a dropped bucket was agreed",
+    [SHELF, "outcomes of transactions"],
+    [BUCKETS, "unheardMembers(parts).length > 0", "false"],
+  ),
+  mutant(
+    "drops-old-rows",
+    "a hand-over deletes the rows that were refused as too old",
+    ["core/rebalance/moves.test", "has left brings nothing back"],
+    ["core/repair/transfer.js", "each(tooOld,", "each([],"],
+  ),
+];
