@@ -165,3 +165,62 @@ test("Kubernetes: no rollout stops pods; restart.sh stops each when it may, and 
   );
   expectCommand(/murmur (ok-to-stop.*)/.exec(calls)?.[1]?.split(" ") ?? []);
 });
+
+test("Kubernetes: commands in a pod have a folder for temporary files, although its root is read-only", () => {
+  const objects = parseAllDocuments(pageText("deploy/kubernetes/murmur.yaml")).map((document) => document.toJS());
+  const { containers, volumes } = objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec;
+  const mount = containers[0].volumeMounts.find(({ mountPath }: { mountPath: string }) => mountPath === "/tmp");
+  assert.ok(mount !== undefined && !mount.readOnly);
+  assert.ok(volumes.find(({ name }: { name: string }) => name === mount.name).emptyDir);
+});
+
+test("the image is not built from the package files of several releases", POSIX, () => {
+  const [, check = ""] = /^RUN (set -- (?:.*\\\n)*.*)/m.exec(pageText("deploy/docker/Dockerfile")) ?? [];
+  const folder = temporaryFolder();
+  const checkWith = (file: string) => {
+    writeFileSync(join(folder, file), "");
+    return spawnSync("sh", ["-c", check], { cwd: folder, encoding: "utf8" });
+  };
+  assert.equal(checkWith("murmurdb-0.4.0.tgz").status, 0);
+
+  const { status, stderr } = checkWith("murmurdb-0.5.0.tgz");
+  assert.equal(status, 1);
+  assert.match(stderr, /murmurdb-0.4.0.tgz murmurdb-0.5.0.tgz.*npm pack/);
+});
+
+test("the timer backs up the data of the node's unit, at the same moment on all hosts", (context) => {
+  const units = ["deploy/systemd/murmur-backup.service", "deploy/systemd/murmur-backup.timer"];
+  const [service = "", timer = ""] = units.map((unit) => pageText(unit));
+  expectCommand(/^ExecStart=\/usr\/bin\/env murmur (backup .*)$/m.exec(service)?.[1]?.split(" ") ?? []);
+  const shared = /^User=.*|--(?:config|data) \S+/gm;
+  assert.deepEqual(service.match(shared), pageText("deploy/systemd/murmur@.service").match(shared));
+  assert.match(timer, /^OnCalendar=.* UTC$/m);
+  assert.ok(Number(/^AccuracySec=(\d+)s$/m.exec(timer)?.[1]) * 1000 < DEFAULT_LIMITS.backupHoldMsMax);
+
+  const paths = units.map((unit) => fileURLToPath(new URL(unit, ROOT)));
+  const { error, status, stderr } = spawnSync("systemd-analyze", ["verify", ...paths], { encoding: "utf8" });
+  if (error !== undefined) return context.skip("systemd is not installed");
+  assert.deepEqual([status, stderr], [0, ""]);
+});
+
+test("Grafana: with All chosen, no panel shows other programs", () => {
+  const { templating, panels } = JSON.parse(pageText("monitoring/grafana.json"));
+  for (const name of ["job", "instance"]) {
+    const variable = templating.list.find((each: { name: string }) => each.name === name);
+    assert.match(variable.query.query, /^label_values\(murmur_/);
+    assert.equal(variable.allValue, undefined, `All of ${name} stands for the values that its query has found`);
+  }
+  for (const { title, targets = [] } of panels) {
+    for (const { expr } of targets) assert.match(expr, /job=~"\$job", instance=~"\$instance"/, title);
+  }
+});
+
+test("Grafana: the delay of the event loop is shown without the interval at which it is sampled", () => {
+  assert.match(pageText("monitoring/grafana.json"), /clamp_min\(nodejs_eventloop_lag_p99_seconds\{.*\} - 0\.01, 0\)/);
+});
+
+test("the workflow fails if `npm ci` has corrected the lock file", () => {
+  const { steps } = parse(pageText(".github/workflows/test.yml")).jobs.test;
+  const commands = steps.flatMap(({ run }: { run?: string }) => run ?? []);
+  assert.deepEqual(commands, ["npm ci", "git diff --exit-code -- package-lock.json", "npm test"]);
+});

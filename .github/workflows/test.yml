@@ -18,12 +18,14 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 24
           cache: npm
       - run: npm ci
+      # build.mjs corrects a lock file that was saved without it, as update bots do. Commit that correction.
+      - run: git diff --exit-code -- package-lock.json
       - run: npm test

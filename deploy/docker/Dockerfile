@@ -8,6 +8,9 @@
 FROM node:24 AS install
 WORKDIR /opt/murmur
 COPY murmurdb-[0-9]*.tgz ./
+# Of several package files, npm would install any one.
+RUN set -- murmurdb-*.tgz \
+ && if [ $# -gt 1 ]; then echo "there are several package files: $*; delete them, and run npm pack" >&2; exit 1; fi
 RUN npm init --yes \
  && npm pkg set --json 'allowScripts={"better-sqlite3":true}' \
  && has_binary=$(node -p '["x64", "arm64"].includes(process.arch)') \

@@ -109,7 +109,10 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: settings, mountPath: /etc/murmur, readOnly: true }
+            # Commands in the pod, such as a large import, write temporary files.
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        - { name: tmp, emptyDir: {} }
         - name: settings
           secret:
             secretName: murmur
