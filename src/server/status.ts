@@ -97,6 +97,7 @@ export function reportsOf(localNode: Node, config: ClusterConfig, host: Host): N
     },
     cutOff: () => cutOff(localNode, config),
     roomBytes: host.roomBytes,
+    sizes: () => localNode.sizeSampler.sizes(),
     stopper: host.stopper,
   };
 }

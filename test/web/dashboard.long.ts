@@ -120,10 +120,10 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
         await Promise.all([...cluster.urls.map(readAt), db.bucket("visits").add("about", 1)]);
     };
     await Promise.all([seen, load()]);
-    await sees("64 partitions with all replicas");
-    await press("n2");
-    await sees("64 owned by n2");
+    await sees(/Stored.* B in 6 records.*users\s*3 records/s);
     await look("now");
+    await press("n2");
+    await sees(/64 partitions with all replicas.*64 owned by n2/s);
     await press("Light or dark");
     await page.reload();
     await sees("All is well.");
@@ -287,6 +287,8 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await go("keys", "users");
     for (const name of ['" "', '" lead"', '"a\\nb"', '"a\\u200bb"'])
       await page.getByRole("link", { name, exact: true }).waitFor();
+    assert.match(await page.getByRole("row", { name: /^\.\. / }).innerText(), /00 ff 10 \(bytes\)/);
+    assert.equal(await page.getByRole("cell", { name: MARKUP }).innerText(), MARKUP);
     await look("key-list");
     await page.getByRole("link", { name: key }).click();
     await sees("expires in 60 min");
@@ -309,6 +311,8 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     for (const key of ["ada", "eve"]) {
       for (const item of ["lemon", "milk"]) await carts.put(key, ["tea", item], { consistency: "ALL" });
     }
+    await go("keys", "carts");
+    await sees(/eve(\["tea","(lemon|milk)"\]){2}/);
     await go("keys", "carts", "ada");
     await sees("Two values, and both may be right.");
     await look("siblings");
@@ -325,7 +329,12 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByRole("button", { name: "Edit" }).waitFor();
     assert.deepEqual((await carts.get("eve")).values, [["tea", "lemon", "milk"]]);
     const days = Array.from({ length: 62 }, (_, index) => `day-${100 + index}`);
-    await Promise.all(days.map((sort) => db.bucket("timelines").put("ada", `at ${sort}`, { sort })));
+    await Promise.all(
+      days.map((sort) => db.bucket("timelines").put("ada", `at ${sort}`, { sort, consistency: "ALL" })),
+    );
+    await go("keys", "timelines");
+    await sees(/First cell.*ada.*at day-100/s);
+    await look("row-list");
     await go("keys", "timelines", "ada");
     await press("Next");
     await page.getByRole("link", { name: "day-161" }).click();
@@ -369,7 +378,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet(/net::ERR_/);
   },
 
-  async "the changes of a bucket with a feed are shown as they come"({ db, ask, go, sees, look, assertQuiet }) {
+  async "the changes of a bucket with a feed are shown as they come"({ page, db, ask, go, sees, look, assertQuiet }) {
     assert.equal((await ask("PUT", "/v1/feeds/sales")).status, 200);
     const sales = db.bucket("sales");
     await sales.put("16", { teas: 1 });
@@ -378,7 +387,12 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await sales.put("17", { teas: 2 });
     await sales.put("18", MARKUP);
     await sales.delete("16");
-    for (const text of ['{"teas":2}', MARKUP, /16\s*deleted/, /hashes\s*(17\s*18|18\s*17)\s*Changes/]) await sees(text);
+    for (const text of [/Changes.*\{"teas":2\}/s, MARKUP, /16\s*deleted/]) await sees(text);
+    const listed = page.getByRole("table", { name: "Keys" }).getByRole("link");
+    await eventually(
+      () => listed.allInnerTexts(),
+      (keys) => keys.sort().join() === "17,18",
+    );
     await look("changes");
     await go("keys", "sales", "17");
     await sees(/"teas": 2.*None since you opened this screen/s);
@@ -495,16 +509,28 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assertQuiet();
   },
 
+  async "the headline has the time of the whole chart, not that of its last seconds"(scene) {
+    const { page, go, sees, assertQuiet } = scene;
+    await go();
+    await changeOverview(scene, (overview) => {
+      const figures = { reads: 9, writes: 0, failed: 0, readRepairs: 0, hedges: 0, hedgesWon: 0, p99Ms: 50 };
+      const now = Math.floor(overview.at / 1000);
+      const seconds = Array.from({ length: 60 }, (_, ago) => ({
+        ...figures,
+        at: now - ago,
+        p50Ms: ago < 5 ? 0.3 : 12,
+      }));
+      return { ...overview, findings: [], missing: [], vitals: overview.vitals.map((each) => ({ ...each, seconds })) };
+    });
+    await sees(/typically took 12\sms.*half take less than 12\sms/s);
+    await page.unrouteAll();
+    assertQuiet();
+  },
+
   async "a hundred nodes and a thousand buckets fit, and peers of an earlier release are named"(scene) {
     const { page, go, sees, press, look, assertQuiet } = scene;
     await go();
-    const streamed =
-      "fetch('v1/cluster/events', { headers: { authorization: 'Bearer ' + sessionStorage['murmur-token'] } })";
-    const overview = await page.evaluate<Overview>(`Promise.all([import('./web/dashboard/live.js'), ${streamed}]).then(
-      ([{ readEvents }, answer]) => new Promise((done) => readEvents(answer, (name, data) => name === 'overview' && done(data)).catch(() => {})))`);
-    const body = `event: overview\ndata: ${JSON.stringify(hundredLike(overview))}\n\n`;
-    await page.route("**/v1/cluster/events", (route) => route.fulfill({ body, contentType: "text/event-stream" }));
-    await page.reload();
+    await changeOverview(scene, hundredLike);
     await sees(/n42 is out of disk.*34 of 34 up.*Without n100 \(an earlier release/);
     await look("hundred");
     await multiply(
@@ -566,6 +592,17 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
 };
 
 const BUCKETS = Array.from({ length: 1000 }, (_, index) => `tenant-${(index * 7) % 1000}`);
+
+/** Lets the node seem to stream another overview. */
+async function changeOverview({ page }: Scene, change: (overview: Overview) => Overview): Promise<void> {
+  const streamed =
+    "fetch('v1/cluster/events', { headers: { authorization: 'Bearer ' + sessionStorage['murmur-token'] } })";
+  const overview = await page.evaluate<Overview>(`Promise.all([import('./web/dashboard/live.js'), ${streamed}]).then(
+      ([{ readEvents }, answer]) => new Promise((done) => readEvents(answer, (name, data) => name === 'overview' && done(data)).catch(() => {})))`);
+  const body = `event: overview\ndata: ${JSON.stringify(change(overview))}\n\n`;
+  await page.route("**/v1/cluster/events", (route) => route.fulfill({ body, contentType: "text/event-stream" }));
+  await page.reload();
+}
 
 /** Lets the node seem to answer with a longer list: its first item, once with each of these changes. */
 async function multiply({ page, ask }: Scene, path: string, list: string, changes: readonly object[]): Promise<void> {

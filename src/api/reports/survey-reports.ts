@@ -2,7 +2,7 @@
  * The reports about all nodes, for which one node asks the others: see survey/survey.ts.
  */
 import { z } from "zod";
-import { count, number, report, type TypeOf, text, texts } from "./fields.js";
+import { count, flag, number, report, type TypeOf, text, texts } from "./fields.js";
 import { CLUSTER, CONFLICT, HOT_KEY, NODE } from "./reports.js";
 
 export type Second = TypeOf<typeof SECOND>;
@@ -82,6 +82,28 @@ export type ClusterTop = TypeOf<typeof CLUSTER_TOP>;
 export const CLUSTER_TOP = report("ClusterTop", {
   node: NODE,
   keys: z.array(HOT_KEY).describe("The hottest first, with the sums of the nodes' rates."),
+  missing: MISSING,
+});
+
+const BUCKET_SIZE = report("BucketSize", {
+  bucket: text("Its name."),
+  rows: count("Its records, with tombstones. Each replica counts."),
+  bytes: count("The size of these records with their keys, without indexes and feeds."),
+});
+
+const SIZES = {
+  buckets: z.array(BUCKET_SIZE).describe("The largest first."),
+  estimated: flag("Whether the figures come from a sample, which may miss small buckets."),
+};
+
+/** What a node tells its peers of its store. `sizes` is absent while the node counts. */
+export const OWN_SIZES = z.object({ node: NODE, sizes: z.object(SIZES).optional() });
+
+export type ClusterSizes = TypeOf<typeof CLUSTER_SIZES>;
+export const CLUSTER_SIZES = report("ClusterSizes", {
+  node: NODE,
+  ...SIZES,
+  counting: texts("The nodes that have no figures yet. Ask again in some seconds."),
   missing: MISSING,
 });
 

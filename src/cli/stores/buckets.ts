@@ -4,9 +4,10 @@
  */
 import { join } from "node:path";
 import { readStateRecord } from "../../core/cluster-log/records.js";
+import { addSize, type BucketSize } from "../../core/replica/size-sampler.js";
 import { isDropped, publicNameOf } from "../../core/ring/generations.js";
 import { withBackup } from "../../server/storage/backup-rows.js";
-import { type BucketSize, bucketSizesIn } from "../../server/storage/bucket-sizes.js";
+import { bucketSizesIn } from "../../server/storage/bucket-sizes.js";
 import { EXIT, type ExitCode } from "../exit.js";
 import { grouped, print, printJson, say, sayFailure, table } from "../output/terminal.js";
 import { nodesHere, type StoreOptions } from "./backup.js";
@@ -29,7 +30,7 @@ export function buckets(ids: readonly string[], options: StoreOptions): ExitCode
       const state = withBackup([store], readStateRecord)?.state;
       for (const size of sizes) {
         const bucket = publicNameOf(size.bucket) + (state && isDropped(state.topology, size.bucket) ? DROPPED : "");
-        sums.set(bucket, sumOf({ ...size, bucket }, sums.get(bucket)));
+        addSize(sums, { ...size, bucket });
       }
       const logged = state?.buckets ?? [];
       for (const [name, { settings, isFromFile }] of logged) if (!isFromFile) types.set(name, settings.type);
@@ -47,8 +48,4 @@ export function buckets(ids: readonly string[], options: StoreOptions): ExitCode
   function lineOf(size: BucketSize): string[] {
     return [size.bucket, typeOf(size), grouped(size.rows), (size.bytes / MIB).toFixed(1)];
   }
-}
-
-function sumOf(a: BucketSize, b: BucketSize | undefined): BucketSize {
-  return b === undefined ? a : { bucket: a.bucket, rows: a.rows + b.rows, bytes: a.bytes + b.bytes };
 }

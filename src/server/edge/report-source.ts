@@ -6,6 +6,7 @@ import type * as reports from "../../api/reports/reports.js";
 import type { SettingsReport } from "../../api/reports/settings-reports.js";
 import type { ClusterLogApi } from "../../core/cluster-log/log-api.js";
 import type { ReadRequest } from "../../core/coordinator/coordinator.js";
+import type { StoreSizes } from "../../core/replica/size-sampler.js";
 
 /** The reports about a node that take more than one of its parts, or its process: see server/status.ts. */
 export interface ReportSource {
@@ -25,6 +26,8 @@ export interface ReportSource {
   /** The last lost updates of registers through this node, of one bucket or of all. */
   conflicts(bucket: string | undefined, itemsMax: number): reports.ConflictsReport;
   top(): reports.TopReport;
+  /** How much this node stores of each bucket, or undefined while it counts. */
+  sizes(): StoreSizes | undefined;
   /** What the node still waits for. It is ready if `waitsFor` is undefined. */
   readiness(): Omit<reports.ReadinessReport, "ready" | "draining">;
   /** Why most requests at a quorum would fail at this node, or undefined if they would not. */

@@ -4,16 +4,11 @@
  * The whole store is read for it, even while a node uses the store. A running count would make every write slower.
  */
 import { ALL_ROWS, bucketOfRow } from "../../core/replica/rows.js";
+import type { BucketSize } from "../../core/replica/size-sampler.js";
 import { cacheFile } from "./cache-file.js";
 import { hasLargeTable, tableFormatOf } from "./format.js";
 import { type Connection, connectReader } from "./open.js";
 import { JOINED } from "./table.js";
-
-export interface BucketSize {
-  readonly bucket: string;
-  readonly rows: number;
-  readonly bytes: number;
-}
 
 /** Returns the sizes in the order of the buckets' names. Throws if the file cannot be read. */
 export function bucketSizesIn(store: string): BucketSize[] {

@@ -9,13 +9,16 @@ import { CONFLICTS, TOP } from "../../api/reports/reports.js";
 import { OWN_SLOW, type SlowReport } from "../../api/reports/slow-reports.js";
 import {
   type ClusterConflicts,
+  type ClusterSizes,
   type ClusterTop,
   type Missing,
   type Overview,
+  OWN_SIZES,
   VITALS,
   type Vitals,
 } from "../../api/reports/survey-reports.js";
 import type { PeerAnswer, PeerQuestion } from "../../core/node/node-api.js";
+import { addSize, type BucketSize } from "../../core/replica/size-sampler.js";
 import { tryParseJson } from "../../util/exact-json.js";
 import type { Edge } from "../edge/edge.js";
 import type { ReadableMeter } from "../edge/request-sampler.js";
@@ -27,7 +30,14 @@ import { verdictOf } from "./verdict.js";
 /** An overview is due each second, and a node that hangs must not hold it up for longer. */
 const PEER_TIMEOUT_MS = 900;
 const TOP_KEYS = 100;
-const SUBJECTS = { vitals: VITALS, top: TOP, conflicts: CONFLICTS, indexes: OWN_INDEXES, slow: OWN_SLOW };
+const SUBJECTS = {
+  vitals: VITALS,
+  top: TOP,
+  conflicts: CONFLICTS,
+  indexes: OWN_INDEXES,
+  slow: OWN_SLOW,
+  sizes: OWN_SIZES,
+};
 
 type Subject = keyof typeof SUBJECTS;
 type ReportOf<Of extends Subject> = TypeOf<(typeof SUBJECTS)[Of]>;
@@ -62,6 +72,19 @@ export class Survey {
     const { reports, missing } = await this.gather("top", TOP_KEYS);
     const keys = sumHotKeys(reports).slice(0, TOP_KEYS);
     return { node: this.edge.node.self, keys, missing };
+  }
+
+  async sizes(): Promise<ClusterSizes> {
+    const { reports, missing } = await this.gather("sizes", 0);
+    const sums = new Map<string, BucketSize>();
+    for (const size of reports.flatMap(({ sizes }) => sizes?.buckets ?? [])) addSize(sums, size);
+    return {
+      node: this.edge.node.self,
+      buckets: [...sums.values()].sort((one, other) => other.bytes - one.bytes),
+      estimated: reports.some(({ sizes }) => sizes?.estimated),
+      counting: reports.flatMap(({ node, sizes }) => (sizes === undefined ? node : [])),
+      missing,
+    };
   }
 
   async conflicts(bucket: string | undefined, itemsMax: number): Promise<ClusterConflicts> {
@@ -110,6 +133,7 @@ export class Survey {
     if (subject === "vitals") return this.vitals(itemsMax);
     if (subject === "slow") return this.edge.slowLog.report(bucket, itemsMax);
     if (subject === "top") return this.edge.reports.top();
+    if (subject === "sizes") return { node: this.edge.node.self, sizes: this.edge.reports.sizes() };
     if (subject === "indexes") return ownIndexes(this.edge, bucket);
     return subject === "conflicts" ? this.edge.reports.conflicts(bucket, itemsMax) : undefined;
   }

@@ -5,7 +5,7 @@
 import type { Overview } from "#built/api/reports/survey-reports.js";
 import { counted, duration, list, ms } from "../parts/words.js";
 import type { Live } from "./live.js";
-import { type NodeView, sumOf, typicalMs } from "./node-views.js";
+import { latencyLines, medianOf, type NodeView, sumOf } from "./node-views.js";
 
 type Finding = Overview["findings"][number];
 
@@ -71,16 +71,18 @@ function allIsWell({ cluster, missing }: Overview, nodes: readonly NodeView[]): 
   const rate = Math.round(sumOf(now, ({ reads, writes }) => reads + writes));
   const failed = Math.round(sumOf(now, (second) => second.failed));
   const up = `${nodes.length === 1 ? "The node is" : `All ${nodes.length} nodes are`} up and ready.`;
-  const traffic =
-    rate === 0
-      ? "No requests at the moment."
-      : `${counted(rate, "request")} a second, typically answered in ${ms(typicalMs(now))}.`;
   if (missing.length > 0) return { level: "ok", title: `All is well, as far as ${cluster.self} knows.`, text: up };
-  return {
-    level: "ok",
-    title: "All is well.",
-    text: `${up} ${traffic}${failed > 0 ? ` Of these, ${failed} fail.` : ""}`,
-  };
+
+  const { typical } = latencyLines(nodes);
+  const typicalMs = medianOf(typical);
+  const span = typical.length > 60 ? counted(typical.length / 60, "minute") : "minute";
+  const sentences = [
+    up,
+    rate === 0 ? "No requests at the moment." : `${counted(rate, "request")} a second.`,
+    failed > 0 && `Of these, ${failed} fail.`,
+    typicalMs !== null && `In the last ${span}, a request typically took ${ms(typicalMs)}.`,
+  ];
+  return { level: "ok", title: "All is well.", text: sentences.filter(Boolean).join(" ") };
 }
 
 function withoutFindings(nodes: readonly NodeView[], limit: string): Headline {

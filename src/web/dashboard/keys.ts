@@ -1,7 +1,7 @@
 /**
  * The screen of keys: a field to look one up, and what its address names: buckets, keys, the cells of a row, or a key.
  */
-import type { CellAnswer, CellPageAnswer, ValueAnswer } from "#built/api/answers.js";
+import type { CellAnswer, CellPageAnswer } from "#built/api/answers.js";
 import type { Overview } from "#built/api/reports/survey-reports.js";
 import { type ComponentChildren, h, html, useEffect, useState, type VNode } from "../lib/preact.js";
 import { useHistoryState } from "../parts/hooks.js";
@@ -11,11 +11,14 @@ import { BucketLinks, bucketNames, settingsOf } from "./buckets.js";
 import { CellChoice, type CellQuery } from "./cell-choice.js";
 import { Changes, useChanges } from "./changes.js";
 import { Key } from "./key.js";
+import { previewTable, readPreviews, shortValues } from "./key-previews.js";
 import { type Column, table } from "./table.js";
 import { keyText, whenLoaded } from "./texts.js";
-import { key64Of, Value } from "./values.js";
+import { key64Of } from "./values.js";
 
 export const PAGE_ITEMS = 60;
+/** Each listed key costs a read of its whole value. */
+const PAGE_KEYS = 20;
 
 export function Keys({
   overview,
@@ -39,10 +42,10 @@ export function Keys({
       </div>`;
     }
     if (key === "") {
-      const { indexes = [] } = settingsOf(cluster, bucket);
+      const { indexes = [], type } = settingsOf(cluster, bucket);
       const links = indexes.map(({ name }) => html`<a href=${linkTo("buckets", bucket, name)}>find ${name}</a>`);
       const nav = links.length > 0 && html`<nav class="chips" aria-label="Indexes">${links}</nav>`;
-      return [nav, h(KeyList, { key: place, bucket, round })];
+      return [nav, h(KeyList, { key: place, bucket, hasCells: type === "row", round })];
     }
     if (settingsOf(cluster, bucket).type === "row" && sort === undefined)
       return h(Cells, { key: place, bucket, row: key, round });
@@ -129,14 +132,22 @@ const emptyPage = (next: string | null, atEnd: string) =>
 const notShown = (keys: number) =>
   html`<p class="quiet">Not shown: ${keys} more of Redis' databases 1 to 15, or with names that are not text.</p>`;
 
-function KeyList({ bucket, round }: { readonly bucket: string; readonly round: number }): VNode {
-  const link = (key: string) => html`<li><a class="mono" href=${linkTo("keys", bucket, key)}>${keyText(key)}</a></li>`;
+interface KeyListProps {
+  readonly bucket: string;
+  readonly hasCells: boolean;
+  readonly round: number;
+}
+
+function KeyList({ bucket, hasCells, round }: KeyListProps): VNode {
   const { actions, content } = usePages(
-    (after) => listKeys(bucket, after, PAGE_ITEMS),
-    ({ keys, keys64 = [], next }) =>
-      keys.length + keys64.length === 0
+    async (after) => {
+      const page = await listKeys(bucket, after, PAGE_KEYS);
+      return { ...page, previews: await readPreviews(bucket, page.keys, hasCells) };
+    },
+    ({ previews, keys64 = [], next }) =>
+      previews.length + keys64.length === 0
         ? emptyPage(next, "No keys here. To write one, look it up.")
-        : html`<ul class="key-list">${keys.map(link)}</ul>${keys64.length > 0 && notShown(keys64.length)}`,
+        : [previewTable(bucket, previews, hasCells), keys64.length > 0 && notShown(keys64.length)],
     round,
   );
   return h(Section, { title: "Keys", note: "in the order of their hashes", actions }, content);
@@ -157,10 +168,7 @@ function Cells({
       title: "Cell",
       cell: ({ sort }) => html`<a class="mono key" href=${linkTo("keys", bucket, key, sort)}>${keyText(sort)}</a>`,
     },
-    {
-      title: "Value",
-      cell: (cell) => (cell.siblings ?? [cell as ValueAnswer]).map((content) => h(Value, { content, form: "short" })),
-    },
+    { title: "Value", cell: shortValues },
   ];
   const { actions, content, start, goTo } = usePages(
     (pageStart) => cellsAt(path, cellQueryOf(pageStart)),

@@ -75,8 +75,19 @@ export function sumOf(seconds: readonly (Second | undefined)[], figure: (second:
   return seconds.reduce((sum, second) => sum + (second === undefined ? 0 : figure(second)), 0);
 }
 
-/** The median time at the middle node: medians of several nodes cannot be put together exactly. */
-export function typicalMs(seconds: readonly (Second | undefined)[]): number | undefined {
-  const medians = seconds.flatMap((second) => second?.p50Ms ?? []).sort((one, other) => one - other);
-  return medians[medians.length >> 1];
+/** A time for each second that is shown; null for a second without requests. */
+type Line = (number | null)[];
+
+/** The lines of the chart. `typical` is the median at the middle node: medians cannot be put together exactly. */
+export function latencyLines(nodes: readonly NodeView[]): { typical: Line; slowest: Line } {
+  const seconds = (nodes[0]?.seconds ?? []).map((_, index) => nodes.map((node) => node.seconds[index]));
+  return {
+    typical: seconds.map((all) => medianOf(all.map((second) => second?.p50Ms ?? null))),
+    slowest: seconds.map((all) => Math.max(0, ...all.map((second) => second?.p99Ms ?? 0)) || null),
+  };
+}
+
+export function medianOf(times: Readonly<Line>): number | null {
+  const sorted = times.filter((time) => time !== null).sort((one, other) => one - other);
+  return sorted[sorted.length >> 1] ?? null;
 }

@@ -11,6 +11,7 @@ import { Copies } from "./copies.js";
 import type { Headline } from "./headline.js";
 import type { Live } from "./live.js";
 import { type NodeView, sumOf } from "./node-views.js";
+import { Stored } from "./stored.js";
 import { KeyLink, MissingNodes, whenLoaded, withCode } from "./texts.js";
 import { Times } from "./times.js";
 import { Waves } from "./waves.js";
@@ -33,6 +34,8 @@ export function Now({ live: { overview, limit }, nodes, headline, isStale }: Now
   const further = isStale ? [] : overview.findings.slice(1);
   const hasFigures = limit === undefined;
   const lacking = overview.missing.filter((missing) => missing.why !== "down");
+  // While all replicas answer and no node is picked, their picture says nothing.
+  const needsCopies = picked !== undefined || nodes.some(({ member }) => member.state === "down");
   return html`
     <header class="head">
       <h1>${title.split(/(?<=\.) /).map((sentence) => html`<span>${sentence}</span> `)}</h1>
@@ -47,7 +50,8 @@ export function Now({ live: { overview, limit }, nodes, headline, isStale }: Now
     </header>
     <section aria-label="Nodes">${h(Waves, { nodes, picked, onPick: setPicked })}${h(MissingNodes, { missing: lacking })}</section>
     <div class="two">
-      ${h(Copies, { cluster: overview.cluster, picked })}
+      ${needsCopies && h(Copies, { cluster: overview.cluster, picked })}
+      ${hasFigures && h(Stored, { cluster: overview.cluster })}
       ${hasFigures && h(Section, { title: "Time to answer" }, h(Times, { nodes }))}
     </div>
     <div class="three">${h(HotKeys, {})}${hasFigures && h(Healed, { nodes })}${h(Lost, {})}</div>

@@ -7,7 +7,7 @@ import { useMedia, useNarrow, useWidth } from "../parts/hooks.js";
 import { timeLabel } from "../parts/tail.js";
 import { ms } from "../parts/words.js";
 
-import { type NodeView, typicalMs } from "./node-views.js";
+import { latencyLines, medianOf, type NodeView } from "./node-views.js";
 
 export function Times({ nodes }: { readonly nodes: readonly NodeView[] }): VNode {
   const [box, width] = useWidth();
@@ -16,22 +16,20 @@ export function Times({ nodes }: { readonly nodes: readonly NodeView[] }): VNode
   const height = useNarrow() ? 200 : 300;
   const isDark = useMedia("(prefers-color-scheme: dark)");
   const ago = (nodes[0]?.seconds ?? []).map((_, index, all) => index + 1 - all.length);
-  const seconds = ago.map((_, index) => nodes.map((node) => node.seconds[index]));
-  const typical = seconds.map((all) => typicalMs(all) ?? null);
-  const slowest = seconds.map((all) => Math.max(0, ...all.map((second) => second?.p99Ms ?? 0)) || null);
+  const { typical, slowest } = latencyLines(nodes);
   useEffect(() => {
     const element = box.current as HTMLElement;
     plot.current = new uPlot({ ...optionsOf(element, setPointed), width, height }, [ago, typical, slowest], element);
     return () => plot.current?.destroy();
   }, [width, height, isDark]);
   useEffect(() => plot.current?.setData([ago, typical, slowest]), [nodes]);
-  const index = pointed ?? typical.findLastIndex((time) => time !== null);
+  const figureOf = (line: typeof typical) => ms(pointed === undefined ? medianOf(line) : line[pointed]);
   const key = (kind: string) =>
     html`<svg viewBox="0 0 16 14" aria-hidden="true"><path class=${kind} d="M0 7h16" /></svg>`;
   return html`<div class="times" ref=${box} aria-hidden="true" />
     <div class="legend times">
-      <span>${key("typical")}<span>half take less than <b class="num">${ms(typical[index])}</b></span></span>
-      <span>${key("slowest")}<span>99 % less than <b class="num">${ms(slowest[index])}</b>, at the slowest node</span></span>
+      <span>${key("typical")}<span>in ${pointed === undefined ? "a typical" : "this"} second, half take less than <b class="num">${figureOf(typical)}</b></span></span>
+      <span>${key("slowest")}<span>99 % less than <b class="num">${figureOf(slowest)}</b>, at the slowest node</span></span>
     </div>`;
 }
 

@@ -107,6 +107,7 @@ const ALLOWED: Readonly<Record<string, readonly (string | undefined)[]>> = {
   "get /v1/log-level": METRICS,
   "get /v1/repair": METRICS,
   "get /v1/cluster/events": METRICS,
+  "get /v1/cluster/sizes": METRICS,
   "get /v1/cluster/top": ["read", "admin"],
   "get /v1/cluster/conflicts": ["read", "admin"],
   // The handler asks for roles: see slow.test.ts.

@@ -188,6 +188,7 @@ export class FakeStore implements NodeApi, ReportSource {
     file: fileSettingsOf(configOf({}), "n1", undefined),
     frozen: [],
   });
+  sizes: ReportSource["sizes"] = () => undefined;
   roomBytes: ReportSource["roomBytes"] = () => undefined;
   readonly peers: NodeApi["peers"] = { members: () => [], ask: () => {} };
   readonly hold: NodeApi["hold"] = {

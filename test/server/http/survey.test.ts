@@ -46,6 +46,19 @@ test("the hot keys of all nodes are summed, and those who cannot tell are named"
   assert.deepEqual(missing, MISSING);
 });
 
+test("the sizes of buckets are summed, and a node that still counts is not taken for empty", async (context) => {
+  const [one, other] = await startPair(context);
+  const size = (bucket: string, rows: number) => ({ bucket, rows, bytes: 10 * rows });
+  const report = async () => (await one.ask("GET", "/v1/cluster/sizes")).json;
+  const own = { buckets: [size("users", 5), size("carts", 4)], estimated: false };
+  one.store.sizes = () => own;
+  assert.deepEqual(await report(), { node: "n1", ...own, counting: ["n2"], missing: MISSING });
+
+  other.store.sizes = () => ({ buckets: [size("carts", 3)], estimated: true });
+  const buckets = [size("carts", 7), size("users", 5)];
+  assert.deepEqual(await report(), { node: "n1", buckets, estimated: true, counting: [], missing: MISSING });
+});
+
 test("the lost updates of all nodes are of one bucket, and no more than asked for", async (context) => {
   const [one] = await startPair(context);
   const { conflicts } = (await one.ask("GET", "/v1/cluster/conflicts?bucket=tags&limit=3")).json as ClusterConflicts;

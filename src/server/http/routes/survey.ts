@@ -1,7 +1,7 @@
 /**
  * Routes about all nodes at once, for which the node asks its peers. The dashboard uses them.
  */
-import { CLUSTER_CONFLICTS, CLUSTER_TOP } from "../../../api/reports/survey-reports.js";
+import { CLUSTER_CONFLICTS, CLUSTER_SIZES, CLUSTER_TOP } from "../../../api/reports/survey-reports.js";
 import { ANSWERED, bucketParameter, LIMIT, type Route, route } from "./route.js";
 import { SLOW_ROUTE } from "./slow.js";
 
@@ -39,6 +39,16 @@ export const SURVEY_ROUTES: readonly Route[] = [
     answer: { schema: CLUSTER_CONFLICTS },
     problems: ["bad-request"],
     handle: ({ survey, query }) => survey.conflicts(query.bucket, query.limit),
+  }),
+  route({
+    method: "GET",
+    path: "/v1/cluster/sizes",
+    role: "metrics",
+    name: "getClusterSizes",
+    summary: "How much all nodes together store of each bucket.",
+    description: "The first request makes the nodes count, so repeat it until `counting` is empty.",
+    answer: { schema: CLUSTER_SIZES },
+    handle: ({ survey }) => survey.sizes(),
   }),
   SLOW_ROUTE,
 ];
