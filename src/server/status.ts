@@ -226,9 +226,7 @@ function differencesAt(localNode: Node): ClusterStatus["differences"] {
 /** Clients choose the names of buckets, and a report must stay small. So a long list is left out, and counts as unknown. */
 function shortList(localNode: Node): readonly string[] | undefined {
   const names = localNode.storedBuckets();
-  return names === undefined || names.length > localNode.config.limits.storedBucketsShownMax
-    ? undefined
-    : names.toSorted();
+  return names === undefined || names.length > localNode.config.limits.listedBucketsMax ? undefined : names.toSorted();
 }
 
 function bucketTroubles(localNode: Node): Pick<ClusterStatus, "shelvedRecords" | "misconfiguredBuckets"> {

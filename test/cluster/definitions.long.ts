@@ -14,7 +14,7 @@ const BUCKETS: Record<string, object> = {
 };
 const linesWith = (more: object) => [
   `buckets: ${JSON.stringify({ ...BUCKETS, ...more })}`,
-  "limits: { storedBucketsMax: 2, storedBucketsShownMax: 1 }",
+  "limits: { storedBucketsMax: 2, listedBucketsMax: 1 }",
 ];
 const cluster = await ProcessCluster.create({
   nodes: 3,

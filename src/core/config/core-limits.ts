@@ -377,7 +377,7 @@ export const CORE_LIMITS = {
     1_000_000,
     "the most undeclared buckets whose names a node records; further ones work, but are not listed",
   ),
-  storedBucketsShownMax: limit(1000, 1, 10_000, "the most stored buckets that a node lists in a report"),
+  listedBucketsMax: limit(1000, 1, 10_000, "the most stored buckets that a node lists in a report"),
   healRowsPendingMax: limit(
     1024,
     1,

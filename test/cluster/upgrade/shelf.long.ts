@@ -75,6 +75,6 @@ test("rows that 0.5.0 has left in the wrong placement are shelved, survive that 
   const file = join(dirname(cluster.file), "orders.ndjson");
   await run("shelf", "export", "orders", "--output", file);
   assert.equal(readFileSync(file, "utf8").trim().split("\n").length, KEYS, "the copies of both nodes are merged");
-  await run("import", "orders", file);
+  await run("import", file, "--bucket", "orders");
   assert.equal((await db.bucket("orders").get("k299")).value, 299);
 });
