@@ -136,6 +136,7 @@ test("of rows in two types, those that no file asks for go to the shelf, which c
     ({ stdout }) => /n3 +split +2/.test(stdout),
   );
   assert.match((await run("status")).stdout, /The shelf at n3 has 2 records/);
+  assert.match((await run("ok-to-stop n3 --disk")).stdout, /no: these disks have 2 shelved records/);
   assert.match(String((await cluster.call("GET", "n3", "/metrics")).body), /^murmur_shelved_records\S* 2$/m);
 
   // The hints of the shelved rows are shelved too, and would bring back what is discarded.

@@ -58,7 +58,10 @@ export async function okToStop(stopped: readonly string[], options: OkToStopOpti
   );
   const forQuorum = shortagesFor(quorumOf);
   const reasons = reasonsFor(isDisk ? shortagesFor(survivorsOf) : forQuorum, isDisk, names, otherTroubles);
-  const hints = isDisk ? await hintsAt(nodes.filter(({ node }) => stopped.includes(node)).map(urlOf)) : 0;
+  const withLostDisks = isDisk ? nodes.filter(({ node }) => stopped.includes(node)).map(urlOf) : [];
+  const [hints, shelved] = await Promise.all([hintsAt(withLostDisks), shelvedAt(withLostDisks)]);
+  if (shelved > 0)
+    reasons.push(`these disks have ${counted(shelved, "shelved record")}: murmur shelf exports and discards them`);
   if (hints > 0)
     reasons.push(`these disks have ${counted(hints, "hint")} for other nodes: murmur hints --wait delivers them`);
   for (const { node, role } of outside) {
@@ -131,6 +134,13 @@ async function hintsAt(urls: readonly string[]): Promise<number> {
     return report?.targets.reduce((sum, target) => sum + target.hints, 0) ?? 0;
   });
   return (await Promise.all(counts)).reduce((sum, count) => sum + count, 0);
+}
+
+/** The number of records on the shelves of these nodes. `hintsAt` warns of those that do not answer. */
+async function shelvedAt(urls: readonly string[]): Promise<number> {
+  const ask = (url: string) => askJson<ClusterStatus>(new Cluster([url], ANSWER_TIMEOUT_MS), "/v1/cluster");
+  const reports = await Promise.all(urls.map((url) => ask(url).catch(ignoreFailure)));
+  return reports.reduce((sum, report) => sum + (report?.shelvedRecords ?? 0), 0);
 }
 
 /**

@@ -6,6 +6,7 @@
  * core/replica/stored-buckets.ts are the queue, so a restart or a restored disk takes the work up again.
  */
 
+import { DIGEST_BYTES } from "../../util/hash.js";
 import { each } from "../../util/each.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
@@ -147,8 +148,10 @@ export class BucketPurge implements Job {
   private isMisfit({ key, value }: Row): boolean {
     const { buckets, replica } = this.parts;
     if (buckets.loggedDefinition(bucketOfRow(key)) === undefined) return false;
+    // The scrubber asks for each row, so the checksum is verified last.
+    if (isRow(key)) return replica.isStray(key, value.subarray(DIGEST_BYTES)) && isSoundRecord(key, value);
     const state = unlessUnusable(() => stateInRecord(key, value), undefined);
-    return state !== undefined && replica.isStray(isRow(key) ? key : rowOfAgreementKey(key), state);
+    return state !== undefined && replica.isStray(rowOfAgreementKey(key), state);
   }
 
   private beginWalk(step: JobStep): void {

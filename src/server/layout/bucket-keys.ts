@@ -27,11 +27,17 @@ export function holderOf(view: ClusterView, name: string): NodeId | undefined {
   return [...view.reports.keys()].find((node) => keysAt(view, node, name) === "some");
 }
 
-/** The replicas of a partition of which none can tell whether it has keys of the bucket; undefined if there is none. */
+/** Nodes of which one must tell before the bucket counts as empty; undefined if each partition has a replica that has. */
 export function unknownReplicas(view: ClusterView, name: string): readonly NodeId[] | undefined {
   const { buckets, topology } = view.state;
   // A dropped name takes no writes until a command or a line brings it back.
   if (topology.drops?.generations.has(name) && !buckets.has(name)) return undefined;
+
+  // Such a node runs an earlier release, which would delete the keys that it has not listed.
+  const withCutList = [...view.reports].find(
+    ([node, { holdings }]) => !holdings && keysAt(view, node, name) === "unknown",
+  );
+  if (withCutList !== undefined) return [withCutList[0]];
 
   const known = new Set([...view.reports.keys()].filter((node) => keysAt(view, node, name) !== "unknown"));
   const placement = (buckets.get(name) ?? buckets.get(""))?.placement ?? 0;

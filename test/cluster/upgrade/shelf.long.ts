@@ -63,6 +63,11 @@ test("rows that 0.5.0 has left in the wrong placement are shelved, survive that 
     (text) => !/bucket-purge +busy/.test(text),
   );
   await stopAll();
+  await cluster.start("n1");
+  await startAll(launch);
+  const creation = () => fetch(`${cluster.node("n1").url}/v1/buckets?name=fresh&type=set`, { method: "POST" });
+  await eventually(async () => /n2 may have keys of fresh/.test(await (await creation()).text()));
+  await cluster.drain("n1");
   await startAll(launch);
   await run("repair");
   await stopAll();
