@@ -122,7 +122,7 @@ test("a node's 410 or 401 reaches the visitor as 500, and SIGTERM ends the appli
   const firstFailure = (path: string) =>
     eventually(
       () => browser.send("GET", path),
-      ({ status }) => status !== 200,
+      ({ status }) => status !== 200 && status !== 503,
     );
   const hidden = { status: 500, text: "Internal Server Error" };
 

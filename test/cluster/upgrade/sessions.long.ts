@@ -34,6 +34,12 @@ test("a session never reads stale, whichever node it meets", { skip }, async (co
     assert.equal(await mixed.bucket("tags").size("k"), count);
   }
 
+  // The earlier node ignores the header that makes an expiry exact, and counts the time that is left.
+  const expiresAt = new Date(Date.now() + 3_600_000);
+  const patiently = { timeoutMs: 30_000 };
+  await old.batch({ writes: [{ bucket: "b", key: "brief", value: 1, expiresAt }] }, patiently);
+  assert.ok(Number((await old.bucket("b").get("brief", patiently)).expiresAt) >= Number(expiresAt));
+
   await first.bucket("b").put("k", "old", { consistency: "ALL", timeoutMs: 30_000 });
   await cluster.partition(["n1"], ["n2", "n3"]);
   const writer = first.session();
