@@ -46,6 +46,11 @@ export class Network {
     }
   }
 
+  /** Delays all messages from and to one node, or of none. `heal` does not end that. */
+  lag(id: string | undefined, lagMs: number): void {
+    for (const pair of this.pairs()) this.change(...pair, { lagMs: pair.some((each) => each === id) ? lagMs : 0 });
+  }
+
   /** Resets all connections between two nodes. */
   reset(one: string, other: string): void {
     this.wire(one, other).reset();

@@ -13,6 +13,8 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 export interface Weather {
   isCut: boolean;
   delayMs: number;
+  /** A further delay, which outlasts the faults. */
+  lagMs?: number;
   /** Bytes per second; undefined: no limit. */
   bytesPerSecond: number | undefined;
 }
@@ -37,7 +39,7 @@ class Flow {
     private readonly weather: Weather,
   ) {
     source.on("data", (bytes: Buffer) => {
-      this.chunks.push({ bytes, dueMs: performance.now() + this.weather.delayMs });
+      this.chunks.push({ bytes, dueMs: performance.now() + this.weather.delayMs + (this.weather.lagMs ?? 0) });
       this.waitingBytes += bytes.length;
       if (this.waitingBytes > WINDOW_BYTES) source.pause();
       this.pump();

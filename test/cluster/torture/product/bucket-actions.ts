@@ -89,7 +89,7 @@ export function orderDrop(operator: Operator): Promise<void> {
     async (doors) => doors.http(route, { path: [name], query: await dropQuery(doors, name, (all) => all.generation) }),
   ];
   operator.say(`${name} is dropped`);
-  return model.write([{ scope: WHOLE_BUCKET }], () => operator.order(ways, { mayComeLate: true }));
+  return model.write([{ scope: WHOLE_BUCKET }], () => operator.order(ways, { mayComeLate: true }), { isDrop: true });
 }
 
 async function dropQuery(doors: Doors, name: string, generationOf: (all: Generations) => number | undefined) {

@@ -41,6 +41,7 @@ export const COVERAGE = {
       "DELETE /v1/feeds/{bucket}",
       "PUT /v1/indexes/{bucket}/{index}",
       "DELETE /v1/indexes/{bucket}/{index}",
+      "GET /v1/cluster",
       "GET /v1/layout",
       "POST /v1/layout/add",
       "POST /v1/layout/remove",
@@ -121,6 +122,7 @@ export const COVERAGE = {
       "MULTI",
       "EXEC",
       "EVAL",
+      "MURMUR.LEVEL",
     ],
     readOnly: `
       GETRANGE, MGET, STRLEN, SUBSTR, EXISTS, EXPIRETIME, PEXPIRETIME, PTTL, TOUCH, TTL, TYPE, DBSIZE, KEYS, SCAN, HEXISTS,
@@ -138,7 +140,7 @@ export const COVERAGE = {
         ZUNIONSTORE`,
       "it lists the keys and deletes each, and is promised no end after a failure": "FLUSHDB, FLUSHALL",
       "it changes only its connection, or a node's cache of scripts": `
-        AUTH, CLIENT, HELLO, MURMUR.LEVEL, QUIT, READONLY, READWRITE, RESET, SELECT, DISCARD, WATCH, UNWATCH, SCRIPT`,
+        AUTH, CLIENT, HELLO, QUIT, READONLY, READWRITE, RESET, SELECT, DISCARD, WATCH, UNWATCH, SCRIPT`,
       [MESSAGES]: "PUBLISH, SUBSCRIBE, UNSUBSCRIBE, PSUBSCRIBE, PUNSUBSCRIBE",
     },
   },

@@ -51,7 +51,11 @@ export class Doors {
   private db: MurmurClient | undefined;
   private redisClient: RawClient | undefined;
 
-  constructor(private readonly options: DoorOptions) {}
+  constructor(
+    /** The caller, as the history names it. */
+    readonly who: string,
+    private readonly options: DoorOptions,
+  ) {}
 
   client<Result>(method: Drawn<"client">, call: (db: MurmurClient) => Promise<Result>): Promise<Result> {
     const { url, token, timeoutMs, onlyGivenNodes } = this.options;

@@ -18,6 +18,7 @@ import { lastRelease } from "./earlier-release.js";
 import { checkAll, checkLogs } from "./final-checks.js";
 import { Operator } from "./operator.js";
 import { type Action, isAction, type Script, type Step, TABLE } from "./script.js";
+import { expectSameStep } from "./settings-check.js";
 import { Site, Violation } from "./site.js";
 import * as table from "./table-actions.js";
 import { Tally } from "./tally.js";
@@ -80,6 +81,10 @@ const RULES: Readonly<Record<Action, ActionRule>> = {
 /** An episode stops and starts some twenty nodes, so they wait less for their peers and for held requests. */
 const LIMITS = { startSettleMs: 500, drainMsMax: 1000 };
 const DAMAGING: readonly Fault[] = ["wipe", "old copy", "bit rot"];
+/** These steps may take a write from one replica, or change the order of writes that no replica has both seen. */
+const RISKY: readonly Step["kind"][] = [...DAMAGING, "clock", "restore", "remove node"];
+/** A read that follows a write at once overtakes the write's messages to and from the laggard. */
+const LAG_MS = 60;
 const FAULT_MS = { least: 1000, most: 3000 };
 /** After a step the workloads get this long to fill what it has emptied. */
 const BREATH_MS = 300;
@@ -133,8 +138,10 @@ class Episode {
   async run(): Promise<void> {
     await this.setUp();
     this.workloads.begin();
+    this.setLag(LAG_MS);
     await sleep(BREATH_MS);
     await this.takeSteps();
+    this.setLag(0);
     if (this.site.hasFailed) return;
     await this.workloads.end();
     this.site.tally.countPairs();
@@ -180,7 +187,10 @@ class Episode {
         await Promise.all(earlier);
         if (site.hasFailed) return;
         site.note(`step ${step.seed} begins: ${step.kind} (${step.bucket})`);
-        await this.take(step, released);
+        // Repairs and moves have many round trips, which the lag would draw out.
+        if (locks.includes("disks")) this.setLag(0);
+        await this.withRisks(step, () => this.take(step, released));
+        if (locks.includes("disks")) this.setLag(LAG_MS);
         site.note(`step ${step.seed} has ended`);
         await sleep(BREATH_MS);
       });
@@ -190,6 +200,22 @@ class Episode {
       site.flush();
     }
     await Promise.all(this.running);
+  }
+
+  private setLag(lagMs: number): void {
+    this.site.cluster.network.lag(this.site.laggard, lagMs);
+  }
+
+  /** A node that has not heard of a drop serves the dropped bucket at ONE. So a risk lasts until all have heard. */
+  private async withRisks({ kind, bucket: name }: Step, work: () => Promise<unknown>): Promise<void> {
+    const { site } = this;
+    const bucket = site.bucket(name);
+    const isRedefined = isAction(kind) && (RULES[kind].drops || bucket.settings.isDropped);
+    const risked = RISKY.includes(kind) ? [...site.buckets.values()] : isRedefined ? [bucket] : [];
+    const ends = risked.map(({ model }) => model.beginRisk());
+    await work();
+    if (ends.length > 0) await expectSameStep(site);
+    for (const end of ends) end();
   }
 
   private locksOf({ kind, bucket }: Step): string[] {

@@ -13,6 +13,8 @@ import { type Bucket, kindOf, traitsOf } from "./buckets.js";
 import { edit, upgrade } from "./cluster-actions.js";
 import type { Doors } from "./doors.js";
 import { BRIEF, documentOf, entriesOf, type Item, LETTERS, letterOf } from "./entries.js";
+import type { Level } from "./levels.js";
+import { isAgreed } from "./workloads.js";
 import { type Entries, nowMs, showEntry, WHOLE_BUCKET } from "./model.js";
 import type { Operator } from "./operator.js";
 import { all, find, getItem, readMany, readRow, scanOrQuery } from "./requests.js";
@@ -31,6 +33,7 @@ export async function checkAll(operatorOf: (action: Action, bucket?: string) => 
     for (const bucket of site.buckets.values()) await expectSettings(site, bucket);
     await Promise.all(present.map((bucket) => checkBucket(operator, bucket, when)));
   };
+  await Promise.all(present.filter((bucket) => !isAgreed(bucket)).map((bucket) => readAtAll(operator, bucket)));
   await checkBuckets("at the end");
   await expectTokens(site);
   await noteLogEntries(site, random);
@@ -55,6 +58,14 @@ export function checkLogs({ cluster }: Site): void {
   const [line] =
     /^.*internal error in a request.*(\n.*){0,5}/m.exec(readFileSync(join(cluster.folder, "nodes.log"), "utf8")) ?? [];
   if (line !== undefined) throw new Violation(`internal error: ${line}`);
+}
+
+/** This read must find the writes at ONE, and its repair keeps them from turning up after the reference was taken. */
+function readAtAll({ site, random }: Operator, bucket: Bucket): Promise<Entries> {
+  const fetch = () => readAll(site.anyDoors(random), bucket, "ALL");
+  return site.insist("values at ALL", () =>
+    site.read("values at ALL", bucket, WHOLE_BUCKET, fetch, { strength: "ALL" }),
+  );
 }
 
 async function checkBucket({ site, workloads, random }: Operator, bucket: Bucket, when: string): Promise<void> {
@@ -92,8 +103,8 @@ async function checkBucket({ site, workloads, random }: Operator, bucket: Bucket
 }
 
 /** Reads each key that the model knows, and uses no listing. */
-async function readAll(doors: Doors, { name, model, settings }: Bucket): Promise<Item[]> {
-  const places = model.keys().map((key) => ({ bucket: name, key }));
+async function readAll(doors: Doors, { name, model, settings }: Bucket, consistency?: Level): Promise<Item[]> {
+  const places = model.keys().map((key) => ({ bucket: name, key, consistency }));
   if (name !== TABLE && traitsOf(kindOf(settings)).shape !== "row") return readMany(doors, places);
   return (await Promise.all(places.map((place) => (name === TABLE ? getItem : readRow)(doors, place)))).flat();
 }

@@ -1,15 +1,19 @@
 /**
- * What a user may rely on in one bucket, with reads and writes at QUORUM.
+ * What a user may rely on in one bucket, at each consistency level and in sessions.
  *
  * A *slot* is whatever holds one value: a register, a cell, a field, an element, or one bit of a counter (see entries.ts).
  * Its name ends with a slash, and a delete covers all slots whose names begin with its scope. So the delete of a key, the
  * clear of a row and the drop of the bucket are writes like any other, and generations need no rule of their own.
  *
- * - An acknowledged write rules out those that had ended before it began.
+ * - A request must *meet* an acknowledged write if their levels overlap, if its session has made or read that write, or
+ *   if it asks a majority after a read at QUORUM has returned the write.
+ * - A write replaces those that it must meet. A read cannot find what was replaced by a write that the read must meet.
+ * - Across a *risk*, such as the loss of a disk, only majorities must meet each other.
  * - A refused write changes nothing.
  * - A write with an unknown outcome never ends, because it may arrive late.
  */
 import { MurmurError } from "../../../../src/client/client.js";
+import { OVERLAPS, type Strength } from "./levels.js";
 
 export const NEVER = Number.POSITIVE_INFINITY;
 /** The scope of all slots. */
@@ -37,11 +41,24 @@ export interface Period {
   endedMs: number;
 }
 
-interface Write extends Effect, Period {
-  isAcknowledged: boolean;
+/** What a request has asked for. */
+export interface Terms {
+  /** The default is QUORUM. */
+  readonly strength?: Strength;
+  readonly session?: { readonly id: number; readonly remember: "all" | "writes" } | undefined;
+  /** A drop replaces all earlier writes, and all later ones replace it, whatever their levels are. */
+  readonly isDrop?: boolean;
 }
 
-const EMPTY: Write = { scope: WHOLE_BUCKET, beganMs: -NEVER, endedMs: -NEVER, isAcknowledged: true };
+type Request = Period & Terms;
+
+interface Write extends Effect, Period, Terms {
+  isAcknowledged: boolean;
+  /** When a majority, and each session by its id, has first read the write. */
+  readAtMs?: Map<number | "majority", number>;
+}
+
+const EMPTY: Write = { scope: WHOLE_BUCKET, beganMs: -NEVER, endedMs: -NEVER, isAcknowledged: true, isDrop: true };
 
 /** The time of day, without the jumps of a clock that is set. */
 export function nowMs(): number {
@@ -53,6 +70,7 @@ export class Model {
   private readonly written = new Set<string>();
   /** The periods in which a node may have given each ttl to new values. They overlap while the ttl changes. */
   private readonly ttls: (Period & { readonly ttlMs: number })[] = [];
+  private readonly risks: Period[] = [];
 
   constructor(
     /** How far the nodes' clocks may be off. */
@@ -66,8 +84,9 @@ export class Model {
   }
 
   /** Notes what `send` does, and passes on its error. */
-  async write(effects: readonly Effect[], send: () => Promise<unknown>): Promise<void> {
-    const writes = effects.map((effect) => ({ ...effect, beganMs: this.now(), endedMs: NEVER, isAcknowledged: false }));
+  async write(effects: readonly Effect[], send: () => Promise<unknown>, terms: Terms = {}): Promise<void> {
+    const begun = { ...terms, beganMs: this.now(), endedMs: NEVER, isAcknowledged: false };
+    const writes = effects.map((effect) => ({ ...effect, ...begun }));
     this.writes.push(...writes);
     for (const { scope, value } of effects) if (value !== undefined) this.written.add(scope.split("/")[0] as string);
     try {
@@ -78,6 +97,28 @@ export class Model {
       if (isRefused) this.writes = this.writes.filter((write) => !writes.includes(write));
       throw error;
     }
+  }
+
+  /** Notes the values that a read has returned, as far as each can only be from one write. */
+  onRead(found: Entries, read: Request): void {
+    const readers: (number | "majority")[] = read.strength === "ONE" ? [] : ["majority"];
+    if (read.session?.remember === "all") readers.push(read.session.id);
+
+    for (const [slot, { value }] of found) {
+      const [write, ...others] = this.possibleIn(slot, read).filter((each) => each.value === value);
+      if (write === undefined || others.length > 0 || write.endedMs >= read.beganMs) continue;
+      write.readAtMs ??= new Map();
+      for (const reader of readers) if (!write.readAtMs.has(reader)) write.readAtMs.set(reader, read.endedMs);
+    }
+  }
+
+  /** From now on a single replica may lose what it has, or serve a dropped bucket. Call the result when that is over. */
+  beginRisk(): () => void {
+    const risk = { beganMs: this.now(), endedMs: NEVER };
+    this.risks.push(risk);
+    return () => {
+      risk.endedMs = this.now();
+    };
   }
 
   /** From now on new values may get this ttl. Call the result when no node gives them an earlier one any more. */
@@ -106,7 +147,7 @@ export class Model {
    * Why a read in this period cannot have found these entries; undefined if it can. The read covers the slots of `scope`.
    * Without one it may miss any, as the query of an index does.
    */
-  faultOf(found: Entries, read: Period, scope?: string): string | undefined {
+  faultOf(found: Entries, read: Request, scope?: string): string | undefined {
     const isRead = (write: Write) => scope !== undefined && write.value !== undefined && write.scope.startsWith(scope);
     for (const slot of new Set([...found.keys(), ...this.writes.filter(isRead).map((write) => write.scope)])) {
       const entry = found.get(slot);
@@ -118,12 +159,29 @@ export class Model {
     return undefined;
   }
 
-  private possibleIn(slot: string, read: Period): Write[] {
+  private possibleIn(slot: string, read: Request): Write[] {
     const covers = ({ scope, value }: Write) => (value === undefined ? slot.startsWith(scope) : slot === scope);
     const writes = this.writes.filter((write) => covers(write) && write.beganMs <= read.endedMs);
-    const seen = writes.filter(({ isAcknowledged, endedMs }) => isAcknowledged && endedMs < read.beganMs);
-    const lastBeganMs = Math.max(...seen.map(({ beganMs }) => beganMs));
-    return writes.filter(({ endedMs }) => endedMs >= lastBeganMs);
+    const met = writes.filter((write) => write.isAcknowledged && this.mustMeet(read, write)).reverse();
+    return writes.filter((write) => !met.some((later) => this.replaces(later, write)));
+  }
+
+  private replaces(later: Write, write: Write): boolean {
+    if (later.isDrop || write.isDrop) return write.endedMs < later.beganMs;
+    // The level of a write says how many replicas store it. What it reads first may come from only a majority.
+    return this.mustMeet(later, write, later.strength === "ONE" ? "ONE" : "QUORUM");
+  }
+
+  private mustMeet(request: Request, write: Write, strength = request.strength ?? "QUORUM"): boolean {
+    if (write.endedMs >= request.beganMs) return false;
+    if (strength !== "ONE" && write.strength !== "ONE") return true;
+    if (this.risks.some((risk) => overlap(risk, { beganMs: write.beganMs, endedMs: request.endedMs }))) return false;
+    if (OVERLAPS[write.strength ?? "QUORUM"].includes(strength)) return true;
+
+    const hasRead = (reader: number | "majority") => (write.readAtMs?.get(reader) ?? NEVER) < request.beganMs;
+    const { session } = request;
+    if (session !== undefined && (session.id === write.session?.id || hasRead(session.id))) return true;
+    return strength !== "ONE" && hasRead("majority");
   }
 
   private explains(write: Write, entry: Entry | undefined, read: Period): boolean {
@@ -148,7 +206,7 @@ export class Model {
     const ttl = write.ttlMs === "any" ? "any" : [...new Set(this.ttlsOf(write))].join(" or ");
     const what =
       write.value === undefined ? `nothing, by a delete of "${write.scope}"` : `${write.value} with ttl ${ttl}`;
-    return `${what} (from ${time(write.beganMs)} to ${time(write.endedMs)})`;
+    return `${what} (at ${write.strength ?? "QUORUM"} from ${time(write.beganMs)} to ${time(write.endedMs)})`;
   }
 }
 

@@ -1,6 +1,6 @@
 /** The ways in which each door writes and reads data. A workload draws what it wants, and then one of its door's ways. */
 import assert from "node:assert/strict";
-import type { BatchResult, MurmurError, SessionBucket } from "../../../../src/client/client.js";
+import type { BatchResult, Bucket, SessionBucket } from "../../../../src/client/client.js";
 import { INDEX } from "./buckets.js";
 import { type Doors, errorOf, type Problem } from "./doors.js";
 import {
@@ -13,12 +13,22 @@ import {
   type Shape,
   type Told,
 } from "./entries.js";
+import { type Level, strengthOf } from "./levels.js";
 import type { Workload } from "./script.js";
+
+/** The user of a session. The token lives through all that happens to the cluster, as a cookie does. */
+export interface Visitor {
+  readonly id: number;
+  readonly remember: "all" | "writes";
+  token?: string;
+}
 
 export interface Place {
   readonly bucket: string;
   readonly key: string;
   readonly sort?: string | undefined;
+  readonly consistency?: Level | undefined;
+  readonly visitor?: Visitor | undefined;
 }
 
 export interface Put extends Place {
@@ -72,6 +82,19 @@ function writeOf(put: Put, field: "value" | "json" = "value") {
   };
 }
 
+function levelsOf({ consistency }: Place) {
+  return { r: consistency, w: consistency };
+}
+
+function changeIn(
+  bucket: Pick<Bucket, "add" | "editSet" | "editMap"> | SessionBucket,
+  change: Change,
+): Promise<unknown> {
+  const { key, shape, value } = change;
+  if (shape === "counter") return bucket.add(key, value as number);
+  return shape === "set" ? bucket.editSet(key, opOf(change) as object) : bucket.editMap(key, opOf(change) as object);
+}
+
 function expectWritten({ writes }: BatchResult): void {
   for (const write of writes) if (!write.ok) throw write.error;
 }
@@ -82,9 +105,10 @@ function expectMet(isMet: boolean): void {
 
 const CLIENT: Ways = {
   put: [
-    (doors, { bucket, key, sort, id, ttl }) =>
-      doors.client("put", (db) => db.bucket(bucket).put(key, documentOf(id), { sort, ttl })),
-    (doors, put) => doors.client("batch", (db) => db.batch({ writes: [writeOf(put)] }).then(expectWritten)),
+    (doors, { bucket, key, sort, id, ttl, consistency }) =>
+      doors.client("put", (db) => db.bucket(bucket).put(key, documentOf(id), { sort, ttl, consistency })),
+    (doors, put) =>
+      doors.client("batch", (db) => db.batch({ writes: [writeOf(put)] }, levelsOf(put)).then(expectWritten)),
   ],
   putAgreed: [
     (doors, { bucket, key, sort, id, ttl }) =>
@@ -109,72 +133,58 @@ const CLIENT: Ways = {
   ],
   change: [
     (doors, change) => {
-      const { bucket, key, shape, value } = change;
-      if (shape === "counter") return doors.client("add", (db) => db.bucket(bucket).add(key, value as number));
-      if (shape === "set")
-        return doors.client("editSet", (db) => db.bucket(bucket).editSet(key, opOf(change) as object));
-      return doors.client("editMap", (db) => db.bucket(bucket).editMap(key, opOf(change) as object));
+      const method = change.shape === "counter" ? "add" : change.shape === "set" ? "editSet" : "editMap";
+      return doors.client(method, (db) => changeIn(db.bucket(change.bucket, levelsOf(change)), change));
     },
     (doors, change) => {
       const write = { ...placeOf(change), op: opOf(change), idempotencyKey: true as const };
-      return doors.client("batch", (db) => db.batch({ writes: [write] }).then(expectWritten));
+      return doors.client("batch", (db) => db.batch({ writes: [write] }, levelsOf(change)).then(expectWritten));
     },
   ],
-  remove: [(doors, { bucket, key, sort }) => doors.client("delete", (db) => db.bucket(bucket).delete(key, { sort }))],
+  remove: [
+    (doors, { bucket, key, sort, consistency }) =>
+      doors.client("delete", (db) => db.bucket(bucket).delete(key, { sort, consistency })),
+  ],
   read: [
-    (doors, { bucket, key, sort }) =>
-      doors.client("get", async (db) => itemsOfResult(key, sort, await db.bucket(bucket).get(key, { sort }))),
-    (doors, { bucket, key, sort }) =>
+    (doors, { bucket, key, sort, consistency }) =>
+      doors.client("get", async (db) =>
+        itemsOfResult(key, sort, await db.bucket(bucket).get(key, { sort, consistency })),
+      ),
+    (doors, { bucket, key, sort, consistency }) =>
       doors.client("getMany", async (db) => {
         const [absent, result] = await db
           .bucket(bucket)
-          .getMany([NEVER_WRITTEN, sort === undefined ? key : { key, sort }]);
+          .getMany([NEVER_WRITTEN, sort === undefined ? key : { key, sort }], { consistency });
         assert.ok(absent?.found === false && result !== undefined, "getMany answers each key in its place");
         return itemsOfResult(key, sort, result);
       }),
   ],
   clear: [
-    (doors, { bucket, key }) => doors.client("clearCells", (db) => db.bucket(bucket).clearCells(key)),
-    (doors, { bucket, key }) => doors.client("deleteAllCells", (db) => db.bucket(bucket).deleteAllCells(key)),
+    (doors, { bucket, key, consistency }) =>
+      doors.client("clearCells", (db) => db.bucket(bucket).clearCells(key, { consistency })),
+    (doors, { bucket, key, consistency }) =>
+      doors.client("deleteAllCells", (db) => db.bucket(bucket).deleteAllCells(key, { consistency })),
   ],
   range: [
-    (doors, { bucket, key }) =>
+    (doors, { bucket, key, consistency }) =>
       doors.client("eachCell", async (db) => {
-        const cells = await all(db.bucket(bucket).eachCell(key));
+        const cells = await all(db.bucket(bucket).eachCell(key, { consistency }));
         return cells.flatMap((cell) => itemsOfResult(key, cell.sort, cell));
       }),
   ],
 };
 
-/** The token of each door's session. It lives through all that happens to the cluster, as a cookie does. */
-const TOKENS = new WeakMap<Doors, string>();
-
-/**
- * Makes a call at ONE in a session that has just read the key at QUORUM. So the call must come after all that the model
- * takes for acknowledged. Each step gets only the token of the one before.
- */
-function afterQuorum<Result>(
+/** Each call gets only the token of the one before, as a request to a web server does. */
+function inSession<Result>(
   doors: Doors,
-  { bucket, key, sort }: Place,
+  place: Place,
   call: (bucket: SessionBucket) => Promise<Result>,
-  isWrite = true,
 ): Promise<Result> {
+  const visitor = place.visitor as Visitor;
   return doors.client("session", async (db) => {
-    const step = async <Answer>(use: (bucket: SessionBucket) => Promise<Answer>) => {
-      const session = db.session(TOKENS.get(doors));
-      const answer = await use(session.bucket(bucket));
-      TOKENS.set(doors, session.token());
-      return answer;
-    };
-    const readQuorum = () => step((keys) => keys.get(key, { sort, consistency: "QUORUM" }));
-    await readQuorum();
-    const result = await step(call);
-    if (!isWrite) return result;
-    // This read must find the write, and leaves it on a majority.
-    const unknown = ({ code, detail }: Pick<MurmurError, "code" | "detail">) =>
-      errorOf({ code, detail, mayHaveApplied: true });
-    const { reset } = await readQuorum().catch((error) => Promise.reject(unknown(error)));
-    if (reset) throw unknown({ code: "reset", detail: "the write is on no replica any more" });
+    const session = db.session(visitor.token);
+    const result = await call(session.bucket(place.bucket, levelsOf(place)));
+    visitor.token = session.token();
     return result;
   });
 }
@@ -182,30 +192,26 @@ function afterQuorum<Result>(
 const SESSION: Ways = {
   put: [
     (doors, put) =>
-      afterQuorum(doors, put, (bucket) => bucket.put(put.key, documentOf(put.id), { sort: put.sort, ttl: put.ttl })),
+      inSession(doors, put, (bucket) => bucket.put(put.key, documentOf(put.id), { sort: put.sort, ttl: put.ttl })),
   ],
-  change: [
-    (doors, change) =>
-      afterQuorum<unknown>(doors, change, (bucket) => {
-        const { key, shape, value } = change;
-        if (shape === "counter") return bucket.add(key, value as number);
-        const edit = opOf(change) as object;
-        return shape === "set" ? bucket.editSet(key, edit) : bucket.editMap(key, edit);
-      }),
-  ],
-  remove: [(doors, place) => afterQuorum(doors, place, (bucket) => bucket.delete(place.key, { sort: place.sort }))],
+  change: [(doors, change) => inSession(doors, change, (bucket) => changeIn(bucket, change))],
+  remove: [(doors, place) => inSession(doors, place, (bucket) => bucket.delete(place.key, { sort: place.sort }))],
   read: [
-    async (doors, { bucket, key, sort }) => {
-      const result = await afterQuorum(doors, { bucket, key, sort }, (keys) => keys.get(key, { sort }), false);
-      return itemsOfResult(key, sort, result);
+    async (doors, place) => {
+      const { key, sort } = place;
+      return itemsOfResult(key, sort, await inSession(doors, place, (bucket) => bucket.get(key, { sort })));
     },
   ],
 };
 
 /** Resolves to the results of a batch, unless one of them is an error. */
-async function batch(doors: Doors, body: { reads: object[] } | { writes: object[] }): Promise<(Told & Problem)[]> {
+async function batch(
+  doors: Doors,
+  body: { reads: object[] } | { writes: object[] },
+  consistency: Level | undefined,
+): Promise<(Told & Problem)[]> {
   const { results } = await doors.http<{ results: (Told & Problem)[] }>("POST /v1/batch", {
-    body: { ...body, values: "json" },
+    body: { ...body, consistency, values: "json" },
   });
   const failed = results.find(({ status }) => (status as number) >= 400 && !("reads" in body && status === 404));
   if (failed !== undefined) throw errorOf(failed);
@@ -213,7 +219,7 @@ async function batch(doors: Doors, body: { reads: object[] } | { writes: object[
 }
 
 export async function readMany(doors: Doors, places: readonly Place[]): Promise<Item[]> {
-  const results = places.length === 0 ? [] : await batch(doors, { reads: places.map(placeOf) });
+  const results = places.length === 0 ? [] : await batch(doors, { reads: places.map(placeOf) }, places[0]?.consistency);
   return places.flatMap(({ key, sort }, at) => {
     const result = results[at] as Told & Problem;
     return result.status === 404 ? [] : itemsOfAnswer(key, sort, result);
@@ -226,24 +232,41 @@ function itemsOfEnvelope({ key, sort }: Place, envelope: Told & { readonly found
 
 const HTTP: Ways = {
   put: [
-    (doors, { bucket, key, sort, id, ttl }) =>
-      doors.http(`PUT ${KEY}`, { path: [bucket, key], query: { sort, ttl }, body: documentOf(id) }),
-    (doors, put) => batch(doors, { writes: [writeOf(put, "json")] }),
+    (doors, { bucket, key, sort, id, ttl, consistency }) =>
+      doors.http(`PUT ${KEY}`, { path: [bucket, key], query: { sort, ttl, consistency }, body: documentOf(id) }),
+    (doors, put) => batch(doors, { writes: [writeOf(put, "json")] }, put.consistency),
   ],
   transact: [
     (doors, puts) => doors.http("POST /v1/transaction", { body: { writes: puts.map((put) => writeOf(put, "json")) } }),
   ],
-  change: [(doors, change) => doors.http(`POST ${KEY}`, { path: [change.bucket, change.key], body: opOf(change) })],
-  remove: [(doors, { bucket, key, sort }) => doors.http(`DELETE ${KEY}`, { path: [bucket, key], query: { sort } })],
+  change: [
+    (doors, change) =>
+      doors.http(`POST ${KEY}`, {
+        path: [change.bucket, change.key],
+        query: { w: change.consistency },
+        body: opOf(change),
+      }),
+  ],
+  remove: [
+    (doors, { bucket, key, sort, consistency }) =>
+      doors.http(`DELETE ${KEY}`, { path: [bucket, key], query: { sort, consistency } }),
+  ],
   read: [
     (doors, place) => readMany(doors, [place]),
     async (doors, place) => {
       const { bucket, key, sort } = place;
-      const parts = { path: [bucket, key], query: { sort }, accept: "application/vnd.murmur+json" };
+      const parts = {
+        path: [bucket, key],
+        query: { sort, r: place.consistency },
+        accept: "application/vnd.murmur+json",
+      };
       return itemsOfEnvelope(place, await doors.http(`GET ${KEY}`, parts));
     },
   ],
-  clear: [(doors, { bucket, key }) => doors.http(`DELETE ${ROW}`, { path: [bucket, key], query: { clear: true } })],
+  clear: [
+    (doors, { bucket, key, consistency }) =>
+      doors.http(`DELETE ${ROW}`, { path: [bucket, key], query: { clear: true, consistency } }),
+  ],
 };
 
 /** The options of a command, from those of these values that are defined. */
@@ -251,30 +274,33 @@ export function optionsOf(values: Readonly<Record<string, string | undefined>>):
   return Object.entries(values).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, value]));
 }
 
+function wordsOf({ bucket, key, sort, consistency }: Place, ...values: string[]): string[] {
+  return [bucket, key, ...values, ...optionsOf({ sort, consistency })];
+}
+
 const COMMAND: Ways = {
   put: [
-    (doors, { bucket, key, sort, id, ttl }) =>
-      doors.command("put", [bucket, key, JSON.stringify(documentOf(id)), ...optionsOf({ sort, ttl })]),
+    (doors, put) =>
+      doors.command("put", wordsOf(put, JSON.stringify(documentOf(put.id)), ...optionsOf({ ttl: put.ttl }))),
   ],
   transact: [
     (doors, puts) => doors.command("transact", ["-"], JSON.stringify({ writes: puts.map((put) => writeOf(put)) })),
   ],
   change: [
-    (doors, { bucket, key, shape, part, value }) => {
-      if (shape === "counter") return doors.command("add", [bucket, key, `${value}`]);
-      if (value === undefined) return doors.command(shape === "set" ? "set remove" : "map remove", [bucket, key, part]);
-      if (shape === "set") return doors.command("set add", [bucket, key, part]);
-      return doors.command("map set", [bucket, key, `${part}=${value}`]);
+    (doors, change) => {
+      const { shape, part, value } = change;
+      if (shape === "counter") return doors.command("add", wordsOf(change, `${value}`));
+      if (value === undefined)
+        return doors.command(shape === "set" ? "set remove" : "map remove", wordsOf(change, part));
+      if (shape === "set") return doors.command("set add", wordsOf(change, part));
+      return doors.command("map set", wordsOf(change, `${part}=${value}`));
     },
   ],
-  remove: [(doors, { bucket, key, sort }) => doors.command("delete", [bucket, key, ...optionsOf({ sort })])],
+  remove: [(doors, place) => doors.command("delete", wordsOf(place))],
   read: [
-    async (doors, place) => {
-      const { stdout } = await doors.command("get", [place.bucket, place.key, ...optionsOf({ sort: place.sort })]);
-      return itemsOfEnvelope(place, JSON.parse(stdout));
-    },
+    async (doors, place) => itemsOfEnvelope(place, JSON.parse((await doors.command("get", wordsOf(place))).stdout)),
   ],
-  clear: [(doors, { bucket, key }) => doors.command("clear", [bucket, key])],
+  clear: [(doors, place) => doors.command("clear", wordsOf({ ...place, sort: undefined }))],
 };
 
 /** SET cannot say that a value never expires, so the workload draws no such wish for this door. */
@@ -282,34 +308,47 @@ function redisSet({ key, id, ttlMs }: Put) {
   return ["SET", key, id, ...(ttlMs === undefined ? [] : ["PX", ttlMs])] as const;
 }
 
+/** A level stays with its connection, so each way begins with this command. */
+function redisLevel(level: Level | "default" = "default") {
+  return ["MURMUR.LEVEL", `r=${level}`, `w=${level}`] as const;
+}
+
 const REDIS: Ways = {
-  put: [(doors, put) => doors.redis(redisSet(put)), (doors, put) => doors.redis(["MULTI"], redisSet(put), ["EXEC"])],
-  putAgreed: [async (doors, put) => expectMet((await doors.redis([...redisSet(put), "NX"])) !== null)],
+  put: [
+    (doors, put) => doors.redis(redisLevel(put.consistency), redisSet(put)),
+    (doors, put) => doors.redis(redisLevel(put.consistency), ["MULTI"], redisSet(put), ["EXEC"]),
+  ],
+  putAgreed: [
+    async (doors, put) =>
+      expectMet((await doors.redis(redisLevel(put.consistency), [...redisSet(put), "NX"])) !== null),
+  ],
   transact: [
     (doors, puts) => {
       const calls = puts.map(
         (put, at) => `redis.call('SET', KEYS[${at + 1}], '${redisSet(put).slice(2).join("', '")}')`,
       );
-      return doors.redis(["EVAL", calls.join(" "), puts.length, ...puts.map(({ key }) => key)]);
+      return doors.redis(redisLevel(), ["EVAL", calls.join(" "), puts.length, ...puts.map(({ key }) => key)]);
     },
   ],
   change: [
-    (doors, { key, shape, part, value }) => {
-      if (shape === "counter") return doors.redis(["INCRBY", key, value as number]);
-      if (value === undefined) return doors.redis([shape === "set" ? "SREM" : "HDEL", key, part]);
-      return doors.redis(shape === "set" ? ["SADD", key, part] : ["HSET", key, part, value]);
+    (doors, { key, shape, part, value, consistency }) => {
+      if (shape === "counter") return doors.redis(redisLevel(consistency), ["INCRBY", key, value as number]);
+      if (value === undefined)
+        return doors.redis(redisLevel(consistency), [shape === "set" ? "SREM" : "HDEL", key, part]);
+      return doors.redis(redisLevel(consistency), shape === "set" ? ["SADD", key, part] : ["HSET", key, part, value]);
     },
   ],
-  remove: [(doors, { key }) => doors.redis(["DEL", key])],
+  remove: [(doors, { key, consistency }) => doors.redis(redisLevel(consistency), ["DEL", key])],
   read: [
-    async (doors, { key }) => {
-      if (letterOf(key) === LETTERS.set) return [{ key, value: await doors.redis(["SMEMBERS", key]) }];
+    async (doors, { key, consistency }) => {
+      if (letterOf(key) === LETTERS.set)
+        return [{ key, value: await doors.redis(redisLevel(consistency), ["SMEMBERS", key]) }];
       if (letterOf(key) === LETTERS.map) {
-        const words = (await doors.redis(["HGETALL", key])) as string[];
+        const words = (await doors.redis(redisLevel(consistency), ["HGETALL", key])) as string[];
         const fields = words.flatMap((word, at) => (at % 2 === 0 ? [[word, words[at + 1]]] : []));
         return [{ key, value: Object.fromEntries(fields) }];
       }
-      const value = await doors.redis(["GET", key]);
+      const value = await doors.redis(redisLevel(consistency), ["GET", key]);
       return value === null ? [] : [{ key, value }];
     },
   ],
@@ -330,7 +369,7 @@ function itemsOfTable(items: readonly (TableItem | undefined)[]): Item[] {
 }
 
 export async function getItem(doors: Doors, place: Place): Promise<Item[]> {
-  const input = { TableName: place.bucket, Key: keyOf(place), ConsistentRead: true };
+  const input = { TableName: place.bucket, Key: keyOf(place), ConsistentRead: strengthOf(place.consistency) !== "ONE" };
   return itemsOfTable([(await doors.dynamodb<{ Item?: TableItem }>("GetItem", input)).Item]);
 }
 
@@ -375,13 +414,13 @@ export type DataWorkload = keyof typeof WAYS;
 export const readRow = CLIENT.range?.[0] as Way<Place, Item[]>;
 
 /** All that the index of a bucket has with this tag. */
-export function find(doors: Doors, bucket: string, tag: string): Promise<Item[]> {
+export function find(doors: Doors, bucket: string, tag: string, consistency?: Level): Promise<Item[]> {
   return doors.client("index", async (db) => {
     const items = await all(
       db
         .bucket(bucket)
         .index(INDEX)
-        .each({ equal: [tag] }),
+        .each({ equal: [tag], consistency }),
     );
     return items.flatMap((item) => itemsOfResult(item.key, item.sort, item));
   });

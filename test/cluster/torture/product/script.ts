@@ -58,6 +58,8 @@ export interface Script {
   readonly seed: number;
   /** Whether one node begins with the last release. */
   readonly isMixed: boolean;
+  /** The position among the members of one that is kept behind the others, so that a level which is not met shows. */
+  readonly laggard?: number | undefined;
   /** The buckets of the cluster file, and those that are created before the first step. */
   readonly declared: Readonly<Record<string, Declaration>>;
   readonly created: Readonly<Record<string, Declaration>>;
@@ -76,6 +78,7 @@ const STEPS = 14;
 const HOLD_CARDS = 2;
 const FAULT_CARDS = 5;
 const MIXED_SHARE = 0.2;
+const LAGGING_SHARE = 0.85;
 const HELD_SHARE = 0.5;
 const HELD_STEPS_MAX = 3;
 /** An action that waits for the end of a fault meets none, so faults overlap more often. */
@@ -103,7 +106,8 @@ export function drawScript(seed: number, length = STEPS): Script {
     ...(isAction(kind) && happens(random, HELD_SHARE) && { holdsWrites: true }),
     heldSteps: between(random, kind === "hold" ? 1 : 0, HELD_STEPS_MAX),
   }));
-  return { seed, isMixed, declared, created, focus, workloads: WORKLOADS, steps };
+  const laggard = happens(random, LAGGING_SHARE) ? between(random, 0, 2) : undefined;
+  return { seed, isMixed, laggard, declared, created, focus, workloads: WORKLOADS, steps };
 }
 
 export function drawHold(random: Random): Hold {

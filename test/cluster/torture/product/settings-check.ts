@@ -24,6 +24,14 @@ export async function expectSettings(site: Site, { name, settings }: Bucket): Pr
   });
 }
 
+export function expectSameStep(site: Site): Promise<void> {
+  return site.until("topology", async () => {
+    const stepAt = async (id: string) => (await site.doorsOf(id).http<{ step: number }>("GET /v1/cluster")).step;
+    const steps = await Promise.all(site.cluster.ids.map(stepAt));
+    return new Set(steps).size === 1 ? undefined : `the nodes are at the steps ${steps}`;
+  });
+}
+
 export async function expectTokens(site: Site): Promise<void> {
   for (const [name, { secret, isRevoked }] of site.tokens) {
     for (const id of site.cluster.ids) {

@@ -12,7 +12,7 @@ import { type DoorOptions, Doors } from "./doors.js";
 import type { KnownFault } from "./earlier-release.js";
 import { entriesOf, type Item } from "./entries.js";
 import { Gate, type Point } from "./gate.js";
-import { type Entries, Model, nowMs, type Period } from "./model.js";
+import { type Entries, Model, nowMs, type Period, type Terms } from "./model.js";
 import { type Script, TABLE } from "./script.js";
 import type { Tally } from "./tally.js";
 
@@ -69,6 +69,12 @@ export class Site {
     return isMixed;
   }
 
+  /** The member whose messages are late, if the script has one. */
+  get laggard(): string | undefined {
+    const { ids } = this.cluster;
+    return this.script.laggard === undefined ? undefined : ids[this.script.laggard];
+  }
+
   bucket(name: string): Bucket {
     return this.buckets.get(name) as Bucket;
   }
@@ -91,7 +97,6 @@ export class Site {
     );
   }
 
-  /** `who` names the caller in the history. */
   doors(who: string, options: Pick<DoorOptions, "url"> & Partial<DoorOptions>): Doors {
     const { cluster } = this;
     const onOutcome = (name: string, error: MurmurError | undefined) => {
@@ -100,7 +105,7 @@ export class Site {
       if (error.status === 500) cluster.violations.push(`status 500: ${name} at ${who}: ${error.message}`);
     };
     const defaults = { token: cluster.token as string, timeoutMs: OPERATOR_TIMEOUT_MS, onlyGivenNodes: true };
-    const doors = new Doors({ ...defaults, file: cluster.file, onOutcome, ...options });
+    const doors = new Doors(who, { ...defaults, file: cluster.file, onOutcome, ...options });
     this.allDoors.push(doors);
     return doors;
   }
@@ -128,11 +133,19 @@ export class Site {
   }
 
   /** Checks what `fetch` finds against the model. See `Model.faultOf` for the scope. */
-  async read(check: string, bucket: Bucket, scope: string | undefined, fetch: () => Promise<Item[]>): Promise<Entries> {
+  async read(
+    check: string,
+    bucket: Bucket,
+    scope: string | undefined,
+    fetch: () => Promise<Item[]>,
+    terms: Terms = {},
+  ): Promise<Entries> {
     const beganMs = nowMs();
     const found = entriesOf(await fetch());
-    const fault = bucket.model.faultOf(found, { beganMs, endedMs: nowMs() }, scope);
+    const read = { ...terms, beganMs, endedMs: nowMs() };
+    const fault = bucket.model.faultOf(found, read, scope);
     if (fault !== undefined) throw new Violation(`${check}: in ${bucket.name}, ${fault}`);
+    if (scope !== undefined) bucket.model.onRead(found, read);
     return found;
   }
 

@@ -1,6 +1,7 @@
 /** What episodes have really done: which names of coverage.ts have succeeded, and which actions have met which workloads. */
 import { drawnNames, EXCUSED_PAIRS } from "./coverage.js";
 import { KNOWN_FAULTS, type KnownFault } from "./earlier-release.js";
+import { OVERLAPS } from "./levels.js";
 import { overlap, type Period } from "./model.js";
 import { ACTIONS, type Action, WORKLOADS, type Workload } from "./script.js";
 
@@ -89,10 +90,20 @@ export class Tally {
         .trimEnd();
     const cellsOf = (action: Action) => WORKLOADS.map((workload) => this.meetingsOf(action, workload).join("/"));
     const excused = Object.entries(KNOWN_FAULTS).filter(([fault]) => this.countOf(`excused ${fault}`) > 0);
+    const levelRows = ["reads", "writes"].flatMap((use) =>
+      Object.keys(OVERLAPS).map((strength) =>
+        row([
+          `${use} ${strength}`,
+          ...WORKLOADS.map((workload) => `${this.countOf(`${workload} ${use} at ${strength}`)}`),
+        ]),
+      ),
+    );
     return [
       "orders that succeeded while a request was open: for the same bucket / for another / a held one",
       row(["", ...WORKLOADS]),
       ...actions().map((action) => row([action, ...cellsOf(action)])),
+      "requests for keys that succeeded, by their level",
+      ...levelRows,
       ...Object.entries(EXCUSED_PAIRS).map(([action, reason]) => `${action} need meet nothing: ${reason}`),
       ...excused.map(([fault, reason]) => `excused ${this.countOf(`excused ${fault}`)} times: ${reason}`),
     ].join("\n");

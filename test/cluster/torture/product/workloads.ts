@@ -4,16 +4,30 @@
  *
  * They are slow, so that many episodes fit on a machine. While an action is under way they hurry, because faults lie where
  * a request meets an action.
+ *
+ * Each request draws its consistency level. A level that is not met shows only while replicas differ, so a program reads
+ * what it has written at once, on the other side of the laggard's slow links.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurError } from "../../../../src/client/client.js";
 import { below, happens, pick, type Random, SeededRandom } from "../../../../src/util/seeded-random.js";
-import { type Bucket, hasValues, kindOf, msOf, TTLS, traitsOf } from "./buckets.js";
+import { type Bucket, type BucketKind, hasValues, kindOf, msOf, TTLS, traitsOf } from "./buckets.js";
 import type { Doors } from "./doors.js";
 import { BRIEF, COUNTER_BITS, documentOf, LETTERS, PRESENT, type Shape, slotOf } from "./entries.js";
+import { drawLevel, type Level, type Strength, strengthOf } from "./levels.js";
 import { Mirror } from "./mirror.js";
-import { type Effect, nowMs } from "./model.js";
-import { type DataWorkload, find, type Place, type Put, scanOrQuery, WAYS, type Way, type Ways } from "./requests.js";
+import { type Effect, nowMs, type Terms } from "./model.js";
+import {
+  type DataWorkload,
+  find,
+  type Place,
+  type Put,
+  scanOrQuery,
+  type Visitor,
+  WAYS,
+  type Way,
+  type Ways,
+} from "./requests.js";
 import { drawHold, FOCUS_SHARE, TABLE, type Workload } from "./script.js";
 import type { Site } from "./site.js";
 
@@ -32,9 +46,14 @@ const HURRY_FACTOR = 30;
 const HURRY_MS_MAX = 600;
 const TIMEOUT_MS = 3000;
 const KEYS = 8;
+/** Only the first keys are written at ONE. Little is promised after such a write, which would blunt the other checks. */
+const WEAK_KEYS = 3;
+/** In the other kinds, a removal at ONE may take a later value and uncover an earlier one. */
+const WEAKLY_REMOVED: readonly BucketKind[] = ["register", "row", "set"];
 const PARTS = ["a", "b", "c", "d"];
 const BRIEF_TTL = "3s";
 const SHARES = { read: 0.3, remove: 0.12, transact: 0.35, wholeRow: 0.3, ownTtl: 0.3, brief: 0.05 };
+const CALLER_SHARES = { atLaggard: 0.25, pinned: 0.7, newVisitor: 0.03, levelInSession: 0.2 };
 
 /** One request of a workload. */
 interface Turn {
@@ -43,6 +62,9 @@ interface Turn {
   readonly doors: Doors;
   readonly random: Random;
   readonly isHeld?: boolean;
+  readonly visitor?: Visitor | undefined;
+  /** The doors through which a write is read back. */
+  readonly farDoors?: Doors | undefined;
 }
 
 export class Workloads {
@@ -100,7 +122,8 @@ export class Workloads {
       const gate = await site.gateBefore(id, point);
       const doors = site.doors(`held ${workload} at ${id}`, { url: gate.url });
       site.note(`a write of ${workload} at ${id} is held before its ${point}${givesUp ? ", and given up" : ""}`);
-      await Promise.race([gate.caught, this.take({ workload, bucket, doors, random, isHeld: true })]);
+      const visitor = this.newVisitor(workload, random);
+      await Promise.race([gate.caught, this.take({ workload, bucket, doors, random, visitor, isHeld: true })]);
       if (givesUp) gate.giveUp();
       void released.then(() => gate.release());
     }
@@ -120,24 +143,40 @@ export class Workloads {
   private async loop(workload: Workload): Promise<void> {
     const { site } = this;
     const random = new SeededRandom(`${site.script.seed}/${workload}`);
-    const doorsById = new Map<string, Doors>();
+    const opened = new Map<string, Doors>();
+    const doorsAt = (id: string, isPinned: boolean) => {
+      const who = `${workload} ${isPinned ? "at" : "from"} ${id}`;
+      const options = { url: site.cluster.member(id).url, timeoutMs: TIMEOUT_MS, onlyGivenNodes: isPinned };
+      if (!opened.has(who)) opened.set(who, site.doors(who, options));
+      return opened.get(who) as Doors;
+    };
+    let visitor = this.newVisitor(workload, random);
+
     while (!this.isOver && !site.hasFailed) {
       const usable = [...site.buckets.values()].filter(
         (each) => !this.stopped.has(each.name) && canUse(workload, each),
       );
       const focus = usable.find(({ name }) => name === site.script.focus);
-      const id = pick(random, site.cluster.ids);
-      const options = { url: site.cluster.member(id).url, timeoutMs: TIMEOUT_MS, onlyGivenNodes: false };
-      const doors = doorsById.get(id) ?? site.doors(`${workload} at ${id}`, options);
-      doorsById.set(id, doors);
+      const { laggard, cluster } = site;
+      const id =
+        laggard !== undefined && happens(random, CALLER_SHARES.atLaggard) ? laggard : pick(random, cluster.ids);
+      const others = cluster.ids.filter((each) => each !== id);
+      const doors = doorsAt(id, happens(random, CALLER_SHARES.pinned));
+      const farDoors =
+        laggard === undefined ? undefined : doorsAt(id === laggard ? pick(random, others) : laggard, true);
+      if (happens(random, CALLER_SHARES.newVisitor)) visitor = this.newVisitor(workload, random);
       if (usable.length > 0) {
         const bucket = focus !== undefined && happens(random, FOCUS_SHARE) ? focus : pick(random, usable);
-        await this.take({ workload, bucket, doors, random });
+        await this.take({ workload, bucket, doors, farDoors, random, visitor });
       }
       const pauseMs =
         below(random, 2 * PAUSE_MS[workload]) / (performance.now() < this.hurryUntilMs ? HURRY_FACTOR : 1);
       await sleep(pauseMs, undefined, { signal: this.wakeUp.signal }).catch(() => {});
     }
+  }
+
+  private newVisitor(workload: Workload, random: Random): Visitor | undefined {
+    return workload === "session" ? { id: this.site.nextId(), remember: pick(random, ["all"] as const) } : undefined;
   }
 
   private take(turn: Turn): Promise<void> {
@@ -155,30 +194,42 @@ export class Workloads {
   }
 
   private async send(turn: Turn): Promise<void> {
-    const { workload, bucket, doors, random } = turn;
+    const { workload, bucket, doors, farDoors, random, visitor } = turn;
     if (workload === "feed") return this.mirrors.get(bucket.name)?.catchUp(doors);
     if (workload === "index") {
       const { tag } = documentOf(below(random, 2));
       // Without a majority, one replica answers a query of a table, and may show old items.
       if (bucket.name === TABLE) return void (await scanOrQuery(doors, TABLE, tag));
-      return void (await this.site.read("query", bucket, undefined, () => find(doors, bucket.name, tag)));
+      const level = readLevelOf(turn);
+      const fetch = () => find(doors, bucket.name, tag, level);
+      return void (await this.site.read("query", bucket, undefined, fetch, termsOf(turn, level, "read")));
     }
     const { shape: own, redisShapes = [] } = traitsOf(kindOf(bucket.settings));
     const shape = workload === "redis" ? pick(random, redisShapes) : (own as Shape);
-    const place = this.placeOf(turn, shape);
+    const number = below(random, visitor?.remember === "all" ? WEAK_KEYS : KEYS);
+    const place = this.placeOf(turn, shape, `${number}`);
     if (!turn.isHeld && happens(random, SHARES.read)) return this.read(turn, shape, place);
-    return this.write(turn, shape, place, happens(random, SHARES.remove));
+
+    const isRemoval = happens(random, SHARES.remove);
+    const mayBeWeak = number < WEAK_KEYS && (!isRemoval || WEAKLY_REMOVED.includes(kindOf(bucket.settings)));
+    await this.write(turn, shape, { ...place, consistency: writeLevelOf(turn, mayBeWeak) }, isRemoval);
+    if (farDoors !== undefined) await this.read({ ...turn, doors: farDoors }, shape, place);
   }
 
-  private async read({ workload, bucket, doors, random }: Turn, shape: Shape, drawn: Place): Promise<void> {
+  private async read(turn: Turn, shape: Shape, drawn: Place): Promise<void> {
+    const { workload, bucket, doors, random } = turn;
     const { read, range } = waysOf(workload);
     const isRange = shape === "row" && range !== undefined && happens(random, SHARES.wholeRow);
-    const place = isRange ? { ...drawn, sort: undefined } : drawn;
+    const place = { ...drawn, consistency: readLevelOf(turn), ...(isRange && { sort: undefined }) };
     const way = pick(random, isRange ? range : read);
     const scope = slotOf(place.key, place.sort);
-    const found = await this.site.read("read", bucket, scope, () => way(doors, place));
+    const terms = termsOf(turn, place.consistency, "read");
+    const check = `read at ${terms.strength}${terms.session ? " in a session" : ""}`;
+    this.site.note(`${doors.who} reads ${bucket.name} ${scope} at ${place.consistency ?? "its default"}`);
+    const found = await this.site.read(check, bucket, scope, () => way(doors, place), terms);
+    this.site.tally.count(`${workload} reads at ${terms.strength}`);
     this.site.note(
-      `${workload} has read ${bucket.name} ${scope}: ${[...found].map(([slot, { value }]) => slot + value)}`,
+      `${doors.who} has read ${bucket.name} ${scope}: ${[...found].map(([slot, { value }]) => slot + value)}`,
     );
   }
 
@@ -219,24 +270,28 @@ export class Workloads {
   }
 
   /** Sends a wish in one of these ways, and tells the model of each bucket what it does there. */
-  private async apply<Wish>(
-    { workload, doors, random }: Turn,
+  private async apply<Wish extends Place | readonly Place[]>(
+    turn: Turn,
     ways: readonly Way<Wish>[],
     wish: Wish,
     effects: readonly (readonly [Bucket, Effect])[],
   ): Promise<void> {
+    const { workload, doors, random } = turn;
+    const level = "key" in wish ? wish.consistency : undefined;
+    const terms = termsOf(turn, level, "write");
     const shown = effects.map(([{ name }, { scope, value }]) => `${name} ${scope}${value ?? " (delete)"}`).join(", ");
-    this.site.note(`${workload} writes ${shown}`);
+    this.site.note(`${doors.who} writes ${shown} at ${level ?? "its default"}`);
     const sent = pick(random, ways)(doors, wish);
-    await Promise.all(effects.map(([{ model }, effect]) => model.write([effect], () => sent)));
-    this.site.note(`${workload} has written ${shown}`);
+    await Promise.all(effects.map(([{ model }, effect]) => model.write([effect], () => sent, terms)));
+    this.site.tally.count(`${workload} writes at ${terms.strength}`);
+    this.site.note(`${doors.who} has written ${shown}`);
   }
 
-  private placeOf({ workload, bucket, random }: Turn, shape: Shape, name = `${below(random, KEYS)}`): Place {
+  private placeOf({ workload, bucket, random, visitor }: Turn, shape: Shape, name: string): Place {
     const counter = Math.floor((this.increments.get(bucket.name) ?? 0) / COUNTER_BITS);
     const suffix = shape === "counter" && name !== "kept" ? counter : name;
     const key = `${workload === "redis" ? `${bucket.name}:` : ""}${LETTERS[shape]}${suffix}`;
-    return { bucket: bucket.name, key, sort: shape === "row" ? pick(random, PARTS) : undefined };
+    return { bucket: bucket.name, key, sort: shape === "row" ? pick(random, PARTS) : undefined, visitor };
   }
 
   private putOf({ workload, bucket, random }: Turn, place: Place): Put {
@@ -261,11 +316,30 @@ function waysOf(workload: Workload): Ways {
   return WAYS[workload as DataWorkload];
 }
 
+function readLevelOf({ bucket, random, visitor }: Turn): Level | undefined {
+  if (visitor !== undefined && !happens(random, CALLER_SHARES.levelInSession)) return undefined;
+  return drawLevel(random, isAgreed(bucket) ? ["ONE", "QUORUM"] : ["ONE", "QUORUM", "ALL"]);
+}
+
+function writeLevelOf({ bucket, random, visitor }: Turn, mayBeWeak: boolean): Level | undefined {
+  if (isAgreed(bucket)) return drawLevel(random, ["QUORUM"]);
+  const strengths: Strength[] = mayBeWeak ? ["ONE", "QUORUM", "ALL"] : ["QUORUM", "ALL"];
+  const isDrawn = visitor === undefined || happens(random, CALLER_SHARES.levelInSession);
+  const level = isDrawn ? drawLevel(random, strengths) : undefined;
+  return level ?? (visitor?.remember === "all" && !mayBeWeak ? "QUORUM" : undefined);
+}
+
+/** Without a level, a session reads at ONE, and also writes at ONE unless it remembers only its writes. */
+function termsOf({ visitor }: Turn, level: Level | undefined, use: "read" | "write"): Terms {
+  const isWeakByDefault = visitor !== undefined && (use === "read" || visitor.remember === "all");
+  return { strength: strengthOf(level ?? (isWeakByDefault ? "ONE" : "QUORUM")), session: visitor };
+}
+
 function effectOf({ key, sort, id, ttlMs }: Put): Effect {
   return { scope: slotOf(key, sort), value: id, ttlMs };
 }
 
-function isAgreed({ name, settings }: Bucket): boolean {
+export function isAgreed({ name, settings }: Bucket): boolean {
   return name === TABLE || traitsOf(kindOf(settings)).settings.writes !== undefined;
 }
 
