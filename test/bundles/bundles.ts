@@ -12,8 +12,11 @@ import { PROGRAMS } from "./programs.js";
 
 const PRELOAD = fileURLToPath(new URL("preload.js", import.meta.url));
 
-/** Writes the bundles into the folder. Returns the flag with which Node.js runs them in place of their programs. */
-export async function writeBundles(folder: string): Promise<string> {
+/**
+ * Writes the bundles into the folder. Returns the flag with which Node.js runs them in place of their programs. `changed`
+ * has the texts of a mutant's files, by their paths.
+ */
+export async function writeBundles(folder: string, changed: ReadonlyMap<string, string> = new Map()): Promise<string> {
   const options: BuildOptions = {
     outdir: folder,
     outExtension: { ".js": ".cjs" },
@@ -22,7 +25,7 @@ export async function writeBundles(folder: string): Promise<string> {
     // Node.js 20 has a code cache only for scripts.
     format: "cjs",
     supported: { "dynamic-import": false },
-    plugins: [{ name: "as-script", setup }],
+    plugins: [{ name: "as-script", setup: (bundler) => setup(bundler, changed) }],
   };
   await build({ ...options, entryPoints: { preload: PRELOAD } });
   await build({
@@ -38,16 +41,16 @@ export async function writeBundles(folder: string): Promise<string> {
   return `--require=${join(folder, "preload.cjs")}`;
 }
 
-function setup(bundler: PluginBuild): void {
+function setup(bundler: PluginBuild, changed: ReadonlyMap<string, string>): void {
   // The preload sets the flags of a node in its place.
   if (bundler.initialOptions.entryPoints === PROGRAMS)
     bundler.onLoad({ filter: /system.v8-flags\.js$/ }, () => ({ contents: "" }));
-  bundler.onLoad({ filter: /dist.(src|test).*\.js$/ }, ({ path }) => ({ contents: asScript(path) }));
+  bundler.onLoad({ filter: /dist.(src|test).*\.js$/ }, ({ path }) => ({ contents: asScript(path, changed.get(path)) }));
 }
 
 /** Replaces what only a module can do, and what the bundler cannot follow. */
-function asScript(file: string): string {
-  let code = readFileSync(file, "utf8");
+function asScript(file: string, text = readFileSync(file, "utf8")): string {
+  let code = text;
   if (file === PROGRAMS["test-node"]) code = code.replace("const require = createRequire(import.meta.url);", "");
   if (file === PROGRAMS.command) code = code.replace(/^#![^\n]*(.*\nimport [^\n]*)(.*)$/s, "$1\n(async () => {$2})();");
   return code

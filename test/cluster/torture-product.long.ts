@@ -8,7 +8,7 @@ import { ACTIONS, drawScript } from "./torture/product/script.js";
 import { reasonToSkip } from "./upgrade/releases.js";
 
 /** When the cards change, choose seeds that pass the first test again, and whose steps restart few nodes. */
-const SCRIPTS = [251, 326].map((seed) => drawScript(seed));
+const SCRIPTS = [2280, 3794].map((seed) => drawScript(seed));
 
 test("the fixed episodes have every action of an operator, and the fault hold", () => {
   const kinds = SCRIPTS.flatMap(({ steps }) => steps.map(({ kind }): string => kind));

@@ -112,9 +112,9 @@ export class TorturedCluster {
   }
 
   /** Writes the cluster file with the nodes of `ids`, and with these settings in place of the first ones. */
-  writeFile(settings: object): void {
+  writeFile(settings: object, file = this.file): void {
     const nodes = this.firstFile.nodes.filter(({ id }) => this.ids.includes(id));
-    writeFileSync(this.file, `${JSON.stringify({ ...this.firstFile, ...settings, nodes }, undefined, 2)}\n`);
+    writeFileSync(file, `${JSON.stringify({ ...this.firstFile, ...settings, nodes }, undefined, 2)}\n`);
   }
 
   member(id: string): Member {

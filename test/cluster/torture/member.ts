@@ -28,6 +28,8 @@ export class Member {
   wallOffsetMs = 0;
   /** Used from the next start on; undefined: this release. */
   earlierRelease: EarlierRelease | undefined;
+  /** Used from the next start on; undefined: the file that all nodes share. */
+  ownFile: string | undefined;
   private readonly copyDir: string;
   private boots = 1;
   /** Of the present process; "ending" from the moment at which its end is expected. */
@@ -108,7 +110,7 @@ export class Member {
 
   /** The settings of the cluster file, with the ports of this node's proxies in place of those of its peers. */
   private readConfig(): ClusterConfig {
-    const config = (this.earlierRelease?.loadClusterFile ?? loadClusterFile)(this.file);
+    const config = (this.earlierRelease?.loadClusterFile ?? loadClusterFile)(this.ownFile ?? this.file);
     if (Array.isArray(config)) throw new Error(`the cluster file has mistakes: ${JSON.stringify(config)}`);
     const nodes = config.nodes.map((node) => (node.id === this.id ? node : { ...node, peer: this.dialPort(node.id) }));
     return { ...config, nodes };

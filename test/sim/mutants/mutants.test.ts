@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { PRODUCT_MUTANTS } from "../../cluster/torture/product/mutants.js";
 import { changedFiles, SOUND_BUILD } from "./build.js";
 import { whyNoKill } from "./directed.js";
 import { fingerprintOf } from "./fingerprints.js";
@@ -16,7 +17,7 @@ import { MUTANTS, SEEDED_MUTANTS } from "./mutants.js";
 import { readKills } from "./record.js";
 
 test("every mutant applies to the build and still parses", async () => {
-  for (const mutant of MUTANTS) {
+  for (const mutant of [...MUTANTS, ...PRODUCT_MUTANTS]) {
     const changed = changedFiles(mutant);
     assert.ok(changed.size > 0, mutant.name);
     for (const [file, text] of changed) {

@@ -47,8 +47,8 @@ export function createAs(operator: Operator, declaration: Declaration): Promise<
 }
 
 function creations(name: string, declaration: Declaration): Order[] {
-  const { kind, ttl, hasFeed, hasIndex } = declaration;
-  const settings = { ...traitsOf(kind).settings, ttl };
+  const { kind, replication, ttl, hasFeed, hasIndex } = declaration;
+  const settings = { ...traitsOf(kind).settings, replication: replication?.toString(), ttl };
   const [indexOverHttp, , indexByCommand] = indexCreations(name) as [Order, Order, Order];
   return [
     (doors) => doors.client("createBucket", (db) => db.createBucket(name, entryOf(declaration))),

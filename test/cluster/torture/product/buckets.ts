@@ -28,10 +28,14 @@ export type BucketKind = keyof typeof KINDS;
 export const INDEX = "byTag";
 /** They differ by more than any clock is off, so an expiry tells which of them a value has got. */
 export const TTLS = ["1h", "5h", "30h"];
+/** The replication of the cluster, and that of some buckets. */
+export const REPLICAS = 3;
+export const FEWER_REPLICAS = 2;
 
 /** An entry of the cluster file, or the settings of a creation. */
 export interface Declaration {
   readonly kind: BucketKind;
+  readonly replication?: number | undefined;
   readonly ttl?: string | undefined;
   readonly hasFeed: boolean;
   readonly hasIndex: boolean;
@@ -60,6 +64,10 @@ export function kindOf({ declared, created }: Settings): BucketKind {
   return (declared ?? created)?.kind ?? "register";
 }
 
+export function replicationOf({ declared, created }: Settings): number | undefined {
+  return (declared ?? created)?.replication;
+}
+
 export function traitsOf(kind: BucketKind): Traits {
   return KINDS[kind];
 }
@@ -68,6 +76,11 @@ export function traitsOf(kind: BucketKind): Traits {
 export function hasValues(kind: BucketKind): boolean {
   const { shape } = traitsOf(kind);
   return shape === "register" || shape === "row";
+}
+
+/** Two replicas of an agreed bucket have no majority after the loss of one disk. */
+export function bearsFewerReplicas(kind: BucketKind): boolean {
+  return traitsOf(kind).settings.writes === undefined;
 }
 
 export function ttlOf({ overrides, declared, created }: Settings): string {
@@ -93,13 +106,19 @@ export function drawKind(random: Random, but?: BucketKind): BucketKind {
 
 export function drawDeclaration(random: Random, kind = drawKind(random)): Declaration {
   const ttl = hasValues(kind) && happens(random, 0.4) ? pick(random, TTLS) : undefined;
-  return { kind, ttl, hasFeed: happens(random, 0.5), hasIndex: hasValues(kind) && happens(random, 0.5) };
+  const replication = bearsFewerReplicas(kind) && happens(random, 0.3) ? FEWER_REPLICAS : undefined;
+  return { kind, replication, ttl, hasFeed: happens(random, 0.5), hasIndex: hasValues(kind) && happens(random, 0.5) };
 }
 
 /** A declaration in the words of the cluster file, which the client's `createBucket` takes too. */
-export function entryOf({ kind, ttl, hasFeed, hasIndex }: Declaration) {
+export function entryOf({ kind, replication, ttl, hasFeed, hasIndex }: Declaration) {
   const features = { ...(hasFeed && { feed: true }), ...(hasIndex && { indexes: { [INDEX]: ["tag"] } }) };
-  return { ...traitsOf(kind).settings, ...(ttl !== undefined && { ttl }), ...features };
+  return {
+    ...traitsOf(kind).settings,
+    ...(replication && { replication }),
+    ...(ttl !== undefined && { ttl }),
+    ...features,
+  };
 }
 
 /** The part of the cluster file that is about buckets. A rule of Redis must not name a declared bucket of another type. */
@@ -107,5 +126,6 @@ export function fileSettingsOf(buckets: readonly Bucket[]): object {
   const entries = buckets.flatMap(({ name, settings: { declared } }) => (declared ? [[name, entryOf(declared)]] : []));
   const fitting = buckets.filter(({ settings: { declared } }) => !declared || traitsOf(declared.kind).redisShapes);
   const rules = fitting.map(({ name }) => ({ keys: `${name}:*`, bucket: name }));
-  return { buckets: Object.fromEntries(entries), redis: { rules } };
+  // A new bucket can only have a replication that the cluster uses already.
+  return { buckets: { unused: { replication: FEWER_REPLICAS }, ...Object.fromEntries(entries) }, redis: { rules } };
 }

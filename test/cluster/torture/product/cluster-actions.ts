@@ -2,7 +2,16 @@
 import { MurmurError } from "../../../../src/client/client.js";
 import { happens, pick, type Random, shuffled } from "../../../../src/util/seeded-random.js";
 import { drop, recreate } from "./bucket-actions.js";
-import { type Bucket, drawDeclaration, drawKind, kindOf, newSettings, type Settings } from "./buckets.js";
+import {
+  type Bucket,
+  bearsFewerReplicas,
+  drawDeclaration,
+  drawKind,
+  kindOf,
+  newSettings,
+  replicationOf,
+  type Settings,
+} from "./buckets.js";
 import type { Doors } from "./doors.js";
 import type { Operator, Order } from "./operator.js";
 import { TABLE } from "./script.js";
@@ -11,7 +20,15 @@ import { type Site, Violation } from "./site.js";
 
 const WHOLE_MS_MAX = 90_000;
 const MEMBERS_MIN = 3;
-const SHARES = { editedLine: 0.9, removedLine: 0.5, otherType: 0.15, allAtOnce: 0.6, dead: 0.3, replaced: 0.3 };
+const SHARES = {
+  declaredAgain: 0.7,
+  editedLine: 0.9,
+  removedLine: 0.5,
+  otherType: 0.15,
+  allAtOnce: 0.6,
+  dead: 0.3,
+  replaced: 0.3,
+};
 
 /**
  * Adds, changes or removes the lines of buckets. A restart takes long, so one edit is about several. Some lines would change
@@ -35,8 +52,11 @@ export async function edit(operator: Operator): Promise<void> {
 
 function withOtherLine(random: Random, before: Settings): Settings {
   const kind = happens(random, SHARES.otherType) ? drawKind(random) : kindOf(before);
-  const isRemoved = before.declared !== undefined && happens(random, SHARES.removedLine);
-  const declared = isRemoved ? undefined : drawDeclaration(random, kind);
+  // Only a change of the layout gives a bucket with keys another replication.
+  const replication = replicationOf(before);
+  const isRemoved =
+    before.declared !== undefined && before.created?.replication === replication && happens(random, SHARES.removedLine);
+  const declared = isRemoved ? undefined : { ...drawDeclaration(random, kind), replication };
   // What the file no longer declares ends, and what a command has made stays.
   const has = (feature: "hasFeed" | "hasIndex") =>
     declared?.[feature] === true || (before[feature] === true && !before.declared?.[feature]);
@@ -46,12 +66,28 @@ function withOtherLine(random: Random, before: Settings): Settings {
 /** Gives a declared bucket another type, by the steps of docs/buckets.md. */
 export async function retype(operator: Operator): Promise<void> {
   const { bucket, random } = operator;
-  if (bucket.settings.declared === undefined) return recreate(operator);
-  const settings = newSettings("declared", drawDeclaration(random, drawKind(random, kindOf(bucket.settings))));
+  if (bucket.settings.declared === undefined) {
+    const isDeclaredAgain = happens(random, SHARES.declaredAgain) && !operator.site.excuses("declared again");
+    return isDeclaredAgain ? declareAgain(operator) : recreate(operator);
+  }
+
+  // A declared bucket keeps its replication through a drop.
+  const replication = replicationOf(bucket.settings);
+  let kind = drawKind(random, kindOf(bucket.settings));
+  while (replication !== undefined && !bearsFewerReplicas(kind)) kind = drawKind(random, kindOf(bucket.settings));
+  const settings = newSettings("declared", { ...drawDeclaration(random, kind), replication });
   await operator.workloads.without([bucket.name], async () => {
     await drop(operator);
     await applyEdit(operator, [{ ...bucket, settings }]);
   });
+}
+
+/** Drops a bucket that has no line, and gives it one while its programs go on. They take it for one of registers. */
+async function declareAgain(operator: Operator): Promise<void> {
+  const { bucket, random } = operator;
+  await drop(operator);
+  const declaration = drawDeclaration(random, pick(random, ["register", "register", "siblings", "agreed"] as const));
+  await applyEdit(operator, [{ ...bucket, settings: newSettings("declared", declaration) }]);
 }
 
 async function applyEdit(operator: Operator, edited: readonly Bucket[]): Promise<void> {

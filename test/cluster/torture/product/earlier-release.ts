@@ -8,12 +8,12 @@ import type { EarlierRelease } from "../member.js";
 export const LAST_RELEASE = RELEASES.at(-1) as Release;
 
 /**
- * The faults of 0.4.0, each with what an episode leaves out while such a node runs. docs/upgrading.md tells operators the
+ * The faults of 0.5.0, each with what an episode leaves out while such a node runs. docs/upgrading.md tells operators the
  * same. Empty this table when another release becomes the last.
  */
 export const KNOWN_FAULTS = {
-  drops: "a drop or a creation can end a node of 0.4.0, or keep it from starting, so steps that make one are skipped",
-  "late requests": "0.4.0 does what a caller has given up, so an abandoned order arrives before its step ends",
+  "stray files": "one node with another line can make 0.5.0 delete a bucket, or refuse to start, so no node gets one",
+  "declared again": "0.5.0 may lose writes while a dropped bucket is declared again, so a command creates it instead",
 } as const;
 export type KnownFault = keyof typeof KNOWN_FAULTS;
 

@@ -12,7 +12,7 @@ import type { Kind as Fault } from "../schedule.js";
 import { Torturer } from "../torturer.js";
 import * as backups from "./backup-actions.js";
 import * as buckets from "./bucket-actions.js";
-import { msOf, ttlOf } from "./buckets.js";
+import { msOf, REPLICAS, ttlOf } from "./buckets.js";
 import * as nodes from "./cluster-actions.js";
 import { lastRelease } from "./earlier-release.js";
 import { checkAll, checkLogs } from "./final-checks.js";
@@ -20,6 +20,7 @@ import { Operator } from "./operator.js";
 import { type Action, isAction, type Script, type Step, TABLE } from "./script.js";
 import { expectSameStep } from "./settings-check.js";
 import { Site, Violation } from "./site.js";
+import { strayFile } from "./stray-file.js";
 import * as table from "./table-actions.js";
 import { Tally } from "./tally.js";
 import { Workloads } from "./workloads.js";
@@ -63,6 +64,7 @@ const RULES: Readonly<Record<Action, ActionRule>> = {
   clear: { perform: buckets.clear, onTable: "skipped" },
   edit: { perform: nodes.edit, locks: ["all buckets", "nodes"] },
   retype: { perform: nodes.retype, onTable: "skipped", locks: ["nodes"], drops: true },
+  "stray file": { perform: strayFile, onTable: "skipped", locks: ["nodes"], drops: true },
   backup: { perform: backups.backUp, locks: ["all buckets", "disks", "tokens"] },
   restore: { perform: backups.restore, locks: ["all buckets", "disks", "tokens", "nodes"] },
   reimport: {
@@ -84,7 +86,8 @@ const DAMAGING: readonly Fault[] = ["wipe", "old copy", "bit rot"];
 /** These steps may take a write from one replica, or change the order of writes that no replica has both seen. */
 const RISKY: readonly Step["kind"][] = [...DAMAGING, "clock", "restore", "remove node"];
 /** A read that follows a write at once overtakes the write's messages to and from the laggard. */
-const LAG_MS = 60;
+const LAG_MS = 40;
+const BURST_LAG_MS = 400;
 const FAULT_MS = { least: 1000, most: 3000 };
 /** After a step the workloads get this long to fill what it has emptied. */
 const BREATH_MS = 300;
@@ -94,10 +97,10 @@ export async function runEpisode(script: Script): Promise<Outcome> {
   const cluster = await TorturedCluster.create({
     nodes: 3,
     spares: 2,
-    replication: 3,
+    replication: REPLICAS,
     durability: "group",
     hasTokens: true,
-    limits: LIMITS,
+    limits: { ...LIMITS, ...script.listBounds },
   });
   const episode = new Episode(new Site(script, cluster, new Tally()));
   const { site } = episode;
@@ -137,6 +140,10 @@ class Episode {
 
   async run(): Promise<void> {
     await this.setUp();
+    if (this.site.laggard !== undefined) {
+      this.setLag(BURST_LAG_MS);
+      await this.workloads.burst();
+    }
     this.workloads.begin();
     this.setLag(LAG_MS);
     await sleep(BREATH_MS);
@@ -235,10 +242,10 @@ class Episode {
       const forMs = between(random, FAULT_MS.least, FAULT_MS.most);
       return this.torturer.live({ kind, ids: shuffled(random, site.cluster.ids), forMs, seed });
     }
-    const { perform, onTable, drops, repeats } = RULES[kind];
+    const { perform, onTable, repeats } = RULES[kind];
     const operator = new Operator(site, workloads, step, released);
     const action = bucket === TABLE ? (onTable ?? perform) : perform;
-    if (action === "skipped" || (drops && site.excuses("drops"))) return undefined;
+    if (action === "skipped") return undefined;
     if (onTable !== undefined && operator.bucket.settings.isDropped && kind !== "create") {
       await (bucket === TABLE ? table : buckets).create(this.operatorOf("create", bucket));
     }

@@ -14,13 +14,13 @@ import { edit, upgrade } from "./cluster-actions.js";
 import type { Doors } from "./doors.js";
 import { BRIEF, documentOf, entriesOf, type Item, LETTERS, letterOf } from "./entries.js";
 import type { Level } from "./levels.js";
-import { isAgreed } from "./workloads.js";
 import { type Entries, nowMs, showEntry, WHOLE_BUCKET } from "./model.js";
 import type { Operator } from "./operator.js";
 import { all, find, getItem, readMany, readRow, scanOrQuery } from "./requests.js";
 import { type Action, TABLE } from "./script.js";
 import { expectSettings, expectTokens } from "./settings-check.js";
 import { type Site, Violation } from "./site.js";
+import { isAgreed } from "./workloads.js";
 
 const TAGS = [documentOf(0).tag, documentOf(1).tag];
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { errorOf } from "./doors.js";
 import { entriesOf } from "./entries.js";
-import { type Effect, Model, NEVER, WHOLE_BUCKET } from "./model.js";
+import { type Effect, Model, NEVER, type Terms, WHOLE_BUCKET } from "./model.js";
 
 const HOUR_MS = 3_600_000;
 const SLACK_MS = 100;
@@ -19,16 +19,20 @@ beforeEach(() => {
 
 const put = (value: number, ttlMs?: number): Effect => ({ scope: "r1/", value, ttlMs });
 const DROP: Effect = { scope: WHOLE_BUCKET };
-const acknowledge = (effect: Effect) => model.write([effect], async () => {});
+const acknowledge = (effect: Effect, terms?: Terms) => model.write([effect], async () => {}, terms);
 const fail = (effect: Effect, mayHaveApplied: boolean) =>
   assert.rejects(model.write([effect], () => Promise.reject(errorOf({ mayHaveApplied }))));
 
-function allows(value: number | undefined, expiresAtMs?: number): boolean {
+function allows(value: number | undefined, expiresAtMs?: number, terms?: Terms): boolean {
   const found = new Map(value === undefined ? [] : [["r1/", { value, expiresAtMs }]]);
-  return model.faultOf(found, { beganMs: now(), endedMs: now() }, WHOLE_BUCKET) === undefined;
+  return model.faultOf(found, { ...terms, beganMs: now(), endedMs: now() }, WHOLE_BUCKET) === undefined;
 }
 
-const allowed = () => [undefined, 1, 2, 3].filter((value) => allows(value));
+const allowed = (terms?: Terms) => [undefined, 1, 2, 3].filter((value) => allows(value, undefined, terms));
+const onRead = (value: number, terms?: Terms) =>
+  model.onRead(new Map([["r1/", { value }]]), { ...terms, beganMs: now(), endedMs: now() });
+const ONE: Terms = { strength: "ONE" };
+const ALL: Terms = { strength: "ALL" };
 
 test("an acknowledged write replaces earlier ones, a refused one nothing, and an unknown one may come at any time", async () => {
   assert.deepEqual(allowed(), [undefined]);
@@ -80,4 +84,36 @@ test("a counter shows an increment that is lost, and one that has counted twice"
   const isAllowed = (value: number) =>
     model.faultOf(entriesOf([{ key: "c0", value }]), { beganMs: now(), endedMs: now() }, "c0/") === undefined;
   assert.deepEqual([1, 2, 3, 4, 5].filter(isAllowed), [3]);
+});
+
+test("a read must meet the writes whose levels overlap with its own, and those that a majority has read", async () => {
+  await acknowledge(put(1), ALL);
+  await acknowledge(put(2));
+  assert.deepEqual([allowed(ONE), allowed()], [[1, 2], [2]]);
+  await acknowledge(DROP, { isDrop: true });
+  await acknowledge(put(3), ONE);
+  assert.deepEqual([allowed(), allowed(ALL)], [[undefined, 3], [3]]);
+  onRead(3, ONE);
+  assert.deepEqual(allowed(), [undefined, 3]);
+  onRead(3);
+  assert.deepEqual(allowed(), [3]);
+});
+
+test("a session must meet its writes, and its reads if it remembers them", async () => {
+  const full: Terms = { ...ONE, session: { id: 1, remember: "all" } };
+  const slim: Terms = { ...ONE, session: { id: 2, remember: "writes" } };
+  await acknowledge(put(1), { ...slim, strength: "QUORUM" });
+  await acknowledge(put(2));
+  for (const terms of [full, slim]) onRead(2, terms);
+  assert.deepEqual([allowed(full), allowed(slim), allowed(ONE)], [[2], [1, 2], [undefined, 1, 2]]);
+  await acknowledge(put(3), full);
+  assert.deepEqual(allowed(full), [3]);
+});
+
+test("a risk excuses only requests at ONE, and no write that begins after it", async () => {
+  await acknowledge(put(1), ALL);
+  model.beginRisk()();
+  assert.deepEqual([allowed(ONE), allowed()], [[undefined, 1], [1]]);
+  await acknowledge(put(2), ALL);
+  assert.deepEqual(allowed(ONE), [2]);
 });

@@ -74,8 +74,7 @@ export class Operator {
     }
     gate.giveUp();
     const result = await repeat();
-    const isLate = options.mayComeLate === true && !site.excuses("late requests");
-    if (isLate) void this.released.then(() => gate.release());
+    if (options.mayComeLate) void this.released.then(() => gate.release());
     else await gate.release();
     return result;
   }

@@ -1,6 +1,6 @@
 /** The ways in which each door writes and reads data. A workload draws what it wants, and then one of its door's ways. */
 import assert from "node:assert/strict";
-import type { BatchResult, Bucket, SessionBucket } from "../../../../src/client/client.js";
+import type { BatchResult, Bucket, SessionBucket, WritesSessionBucket } from "../../../../src/client/client.js";
 import { INDEX } from "./buckets.js";
 import { type Doors, errorOf, type Problem } from "./doors.js";
 import {
@@ -182,7 +182,7 @@ function inSession<Result>(
 ): Promise<Result> {
   const visitor = place.visitor as Visitor;
   return doors.client("session", async (db) => {
-    const session = db.session(visitor.token);
+    const session = db.session(visitor.token, { remember: visitor.remember });
     const result = await call(session.bucket(place.bucket, levelsOf(place)));
     visitor.token = session.token();
     return result;
@@ -200,6 +200,12 @@ const SESSION: Ways = {
     async (doors, place) => {
       const { key, sort } = place;
       return itemsOfResult(key, sort, await inSession(doors, place, (bucket) => bucket.get(key, { sort })));
+    },
+  ],
+  range: [
+    async (doors, place) => {
+      const cells = await inSession(doors, place, (bucket) => all((bucket as WritesSessionBucket).eachCell(place.key)));
+      return cells.flatMap((cell) => itemsOfResult(place.key, cell.sort, cell));
     },
   ],
 };

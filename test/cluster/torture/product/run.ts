@@ -6,8 +6,10 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { parseArgs } from "node:util";
 import { writeBundles } from "../../../bundles/bundles.js";
+import { changedFiles, SOUND_BUILD } from "../../../sim/mutants/build.js";
 import { NO_GC_THREADS } from "../../../v8-flags.js";
 import { type Outcome, runEpisode } from "./episode.js";
+import { MUTANT_EPISODES_MAX, PRODUCT_MUTANTS } from "./mutants.js";
 import { drawScript, type Script } from "./script.js";
 import { shrink } from "./shrink.js";
 import { Tally } from "./tally.js";
@@ -24,6 +26,7 @@ const OPTIONS = {
   tally: { type: "string" },
   replay: { type: "string" },
   shrink: { type: "string" },
+  mutant: { type: "string" },
 } as const;
 
 const print = (text: string) => process.stdout.write(`${text}\n`);
@@ -40,6 +43,7 @@ export async function runProduct(args: string[]): Promise<number> {
     process.stderr.write("--minutes takes a positive number, and --seed, --episodes and --parallel whole numbers\n");
     return 2;
   }
+  if (values.mutant !== undefined) return huntMutant(values.mutant, seed);
   await useBundles();
   const untilMs = performance.now() + minutes * MINUTE_MS;
   const isOver = () => performance.now() > untilMs;
@@ -84,6 +88,25 @@ async function runAndShow(script: Script): Promise<Outcome> {
   return outcome;
 }
 
+/** Runs episodes on nodes with a defect, one at a time. Resolves to 0 if one of the first few finds it. */
+async function huntMutant(name: string, seed: number): Promise<number> {
+  const mutant = PRODUCT_MUTANTS.find((each) => each.name === name);
+  if (mutant === undefined) {
+    process.stderr.write(`--mutant takes one of these: ${PRODUCT_MUTANTS.map((each) => each.name).join(", ")}\n`);
+    return 2;
+  }
+  await useBundles(new Map([...changedFiles(mutant)].map(([file, text]) => [join(SOUND_BUILD, "src", file), text])));
+
+  for (let episode = 0; episode < MUTANT_EPISODES_MAX; episode++) {
+    const { failure } = await runAndShow(drawScript(seed + episode));
+    if (failure === undefined || !mutant.checks.test(failure.check)) continue;
+    print(`${name}: killed in episode ${episode + 1}`);
+    return 0;
+  }
+  print(`${name}: NOT KILLED in ${MUTANT_EPISODES_MAX} episodes`);
+  return 1;
+}
+
 /** Writes each smaller script to shrunk.json beside the first, so that shrinking can go on from there. */
 async function shrinkFile(file: string, isOver: () => boolean): Promise<number> {
   const script = readScript(file);
@@ -111,10 +134,10 @@ function readScript(file: string): Script {
 }
 
 /** An episode starts some twenty nodes, so they start from bundles, as in the long tests. */
-async function useBundles(): Promise<void> {
+async function useBundles(changed?: ReadonlyMap<string, string>): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), "murmur-bundles-"));
   process.once("exit", () => rmSync(folder, { recursive: true, force: true }));
-  process.env.MURMUR_TEST_NODE_FLAGS = `${process.env.MURMUR_TEST_NODE_FLAGS ?? NO_GC_THREADS} ${await writeBundles(folder)}`;
+  process.env.MURMUR_TEST_NODE_FLAGS = `${process.env.MURMUR_TEST_NODE_FLAGS ?? NO_GC_THREADS} ${await writeBundles(folder, changed)}`;
   // Reading that file can take longer than the rest of a start.
   delete process.env.NODE_EXTRA_CA_CERTS;
 }

@@ -4,6 +4,7 @@
  *
  * A step draws its details from a seed of its own. They also depend on what the earlier steps have left.
  */
+import type { Limits } from "../../../../src/core/config/limits.js";
 import { between, happens, pick, type Random, SeededRandom, shuffled } from "../../../../src/util/seeded-random.js";
 import { KINDS as FAULTS, type Kind as Fault } from "../schedule.js";
 import { type Declaration, drawDeclaration } from "./buckets.js";
@@ -22,7 +23,8 @@ export const ACTIONS = {
   index: 2,
   clear: 1,
   edit: 2,
-  retype: 1,
+  retype: 2,
+  "stray file": 2,
   backup: 1,
   restore: 1,
   reimport: 1,
@@ -60,6 +62,8 @@ export interface Script {
   readonly isMixed: boolean;
   /** The position among the members of one that is kept behind the others, so that a level which is not met shows. */
   readonly laggard?: number | undefined;
+  /** Bounds under which the few buckets of an episode are too many for a node's lists. */
+  readonly listBounds?: Partial<Pick<Limits, "listedBucketsMax" | "storedBucketsMax">> | undefined;
   /** The buckets of the cluster file, and those that are created before the first step. */
   readonly declared: Readonly<Record<string, Declaration>>;
   readonly created: Readonly<Record<string, Declaration>>;
@@ -79,6 +83,7 @@ const HOLD_CARDS = 2;
 const FAULT_CARDS = 5;
 const MIXED_SHARE = 0.2;
 const LAGGING_SHARE = 0.85;
+const SHORT_LISTS_SHARE = 0.5;
 const HELD_SHARE = 0.5;
 const HELD_STEPS_MAX = 3;
 /** An action that waits for the end of a fault meets none, so faults overlap more often. */
@@ -107,7 +112,14 @@ export function drawScript(seed: number, length = STEPS): Script {
     heldSteps: between(random, kind === "hold" ? 1 : 0, HELD_STEPS_MAX),
   }));
   const laggard = happens(random, LAGGING_SHARE) ? between(random, 0, 2) : undefined;
-  return { seed, isMixed, laggard, declared, created, focus, workloads: WORKLOADS, steps };
+  // The last release does not know these limits.
+  const listBounds = !isMixed && happens(random, SHORT_LISTS_SHARE) ? drawListBounds(random) : undefined;
+  return { seed, isMixed, laggard, listBounds, declared, created, focus, workloads: WORKLOADS, steps };
+}
+
+function drawListBounds(random: Random): Script["listBounds"] {
+  const listedBucketsMax = between(random, 1, 4);
+  return happens(random, 0.5) ? { listedBucketsMax } : { listedBucketsMax, storedBucketsMax: between(random, 1, 4) };
 }
 
 export function drawHold(random: Random): Hold {

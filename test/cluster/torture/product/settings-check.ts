@@ -1,7 +1,17 @@
 /** Checks that all nodes come to show the settings that a bucket or a table must have, and know the same tokens. */
 import { isDeepStrictEqual } from "node:util";
 import { MurmurError } from "../../../../src/client/client.js";
-import { type Bucket, INDEX, kindOf, msOf, type Settings, traitsOf, ttlOf } from "./buckets.js";
+import {
+  type Bucket,
+  INDEX,
+  kindOf,
+  msOf,
+  REPLICAS,
+  replicationOf,
+  type Settings,
+  traitsOf,
+  ttlOf,
+} from "./buckets.js";
 import type { Doors } from "./doors.js";
 import { TABLE } from "./script.js";
 import type { Site } from "./site.js";
@@ -13,11 +23,14 @@ type Table = { TableStatus: string; GlobalSecondaryIndexes?: { IndexStatus: stri
 
 export async function expectSettings(site: Site, { name, settings }: Bucket): Promise<void> {
   const expected = settings.isDropped ? undefined : name === TABLE ? expectedOfTable(settings) : expectedOf(settings);
+  // A bucket that only writes have made is known from the nodes' lists of stored buckets, unless those are too long.
+  const mayBeUnlisted =
+    site.script.listBounds !== undefined && name !== TABLE && !settings.declared && !settings.created;
   await site.until("settings", async () => {
     for (const id of site.cluster.ids) {
       const doors = site.doorsOf(id);
       const shown = await (name === TABLE ? shownOfTable(doors) : shownOf(doors, name));
-      if (isDeepStrictEqual(shown, expected)) continue;
+      if (isDeepStrictEqual(shown, expected) || (shown === undefined && mayBeUnlisted)) continue;
       return `${id} shows ${name} as ${JSON.stringify(shown)}, not as ${JSON.stringify(expected)}`;
     }
     return undefined;
@@ -47,7 +60,8 @@ export async function expectTokens(site: Site): Promise<void> {
 function expectedOf(settings: Settings) {
   const { type, writes } = traitsOf(kindOf(settings)).settings;
   const { hasFeed = false, hasIndex = false, overrides } = settings;
-  return { type, writes, ttlMs: msOf(ttlOf(settings)), hedge: overrides?.hedge, hasFeed, hasIndex };
+  const replication = replicationOf(settings) ?? REPLICAS;
+  return { type, writes, replication, ttlMs: msOf(ttlOf(settings)), hedge: overrides?.hedge, hasFeed, hasIndex };
 }
 
 async function shownOf(doors: Doors, name: string): Promise<ReturnType<typeof expectedOf> | undefined> {
@@ -57,6 +71,7 @@ async function shownOf(doors: Doors, name: string): Promise<ReturnType<typeof ex
   return {
     type: settings.type?.value as string,
     writes: settings.writes?.value as "agreed" | undefined,
+    replication: Number(settings.replication?.value),
     ttlMs: msOf(settings.ttl?.value ?? "none"),
     hedge: settings.hedge?.origin === "set" ? settings.hedge.value : undefined,
     hasFeed: settings.feed?.value === "on",

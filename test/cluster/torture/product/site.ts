@@ -90,10 +90,11 @@ export class Site {
   }
 
   /** Writes the cluster file with the settings of the buckets, or for some of them with these. */
-  writeFile(edited: readonly Bucket[] = []): void {
+  writeFile(edited: readonly Bucket[] = [], file?: string): void {
     const buckets = [...this.buckets.values()].filter(({ name }) => name !== TABLE);
     this.cluster.writeFile(
       fileSettingsOf(buckets.map((bucket) => edited.find(({ name }) => name === bucket.name) ?? bucket)),
+      file,
     );
   }
 

@@ -54,6 +54,17 @@ const PARTS = ["a", "b", "c", "d"];
 const BRIEF_TTL = "3s";
 const SHARES = { read: 0.3, remove: 0.12, transact: 0.35, wholeRow: 0.3, ownTtl: 0.3, brief: 0.05 };
 const CALLER_SHARES = { atLaggard: 0.25, pinned: 0.7, newVisitor: 0.03, levelInSession: 0.2 };
+const BURST_CALLERS: Readonly<Partial<Record<Workload, number>>> = {
+  client: 32,
+  session: 8,
+  http: 8,
+  redis: 6,
+  command: 2,
+};
+const BURST_TURNS = 3;
+const BURST_TIMEOUT_MS = 15_000;
+/** Registers have the most paths through a node. */
+const BURST_REGISTER_SHARE = 0.6;
 
 /** One request of a workload. */
 interface Turn {
@@ -63,6 +74,8 @@ interface Turn {
   readonly random: Random;
   readonly isHeld?: boolean;
   readonly visitor?: Visitor | undefined;
+  /** Set in a burst, whose turns always write. */
+  readonly ownKey?: string;
   /** The doors through which a write is read back. */
   readonly farDoors?: Doors | undefined;
 }
@@ -73,6 +86,7 @@ export class Workloads {
   /** The requests under way, each with the buckets that it may use. */
   private readonly open = new Map<Promise<void>, readonly string[]>();
   private readonly increments = new Map<string, number>();
+  private readonly opened = new Map<string, Doors>();
   private hurryUntilMs = 0;
   private wakeUp = new AbortController();
   private loops: Promise<void>[] = [];
@@ -84,6 +98,28 @@ export class Workloads {
 
   begin(): void {
     this.loops = this.site.script.workloads.map((workload) => this.loop(workload));
+  }
+
+  /**
+   * Lets many callers write and read back at the same time, each with a key of its own. The loops alone are too slow to
+   * try each level of each door, above all on a busy machine.
+   */
+  async burst(): Promise<void> {
+    const { site } = this;
+    const call = async (workload: Workload, number: number) => {
+      const random = new SeededRandom(`${site.script.seed}/${workload}/${number}`);
+      const usable = [...site.buckets.values()].filter((each) => !isAgreed(each) && canUse(workload, each));
+      const registers = usable.filter(({ settings }) => kindOf(settings) === "register");
+      const bucket = pick(random, happens(random, BURST_REGISTER_SHARE) ? registers : usable);
+      const turn = { workload, bucket, random, visitor: this.newVisitor(workload, random), ownKey: workload + number };
+      // Callers cannot share a connection of Redis' protocol.
+      const caller = workload === "redis" ? turn.ownKey : `${workload} in a burst`;
+      for (let count = 0; count < BURST_TURNS; count++)
+        await this.take({ ...turn, ...this.drawDoors(caller, random, BURST_TIMEOUT_MS) });
+    };
+    const callsOf = (workload: Workload) =>
+      Array.from({ length: BURST_CALLERS[workload] ?? 0 }, (_, number) => call(workload, number));
+    await Promise.all(site.script.workloads.flatMap(callsOf));
   }
 
   async end(): Promise<void> {
@@ -140,16 +176,18 @@ export class Workloads {
     });
   }
 
+  /** Tries a write at ONE through a node whose peers stall. The workloads are mostly waiting for those. */
+  async writeAlone(bucket: Bucket, id: string, random: Random): Promise<void> {
+    const { shape = "register" } = traitsOf(kindOf(bucket.settings));
+    const turn = { workload: "http", bucket, doors: this.site.doorsOf(id), random } as const;
+    await this.write(turn, shape, { ...this.placeOf(turn, shape, "0"), consistency: "ONE" }, false).catch(
+      ignoreFailure,
+    );
+  }
+
   private async loop(workload: Workload): Promise<void> {
     const { site } = this;
     const random = new SeededRandom(`${site.script.seed}/${workload}`);
-    const opened = new Map<string, Doors>();
-    const doorsAt = (id: string, isPinned: boolean) => {
-      const who = `${workload} ${isPinned ? "at" : "from"} ${id}`;
-      const options = { url: site.cluster.member(id).url, timeoutMs: TIMEOUT_MS, onlyGivenNodes: isPinned };
-      if (!opened.has(who)) opened.set(who, site.doors(who, options));
-      return opened.get(who) as Doors;
-    };
     let visitor = this.newVisitor(workload, random);
 
     while (!this.isOver && !site.hasFailed) {
@@ -157,17 +195,10 @@ export class Workloads {
         (each) => !this.stopped.has(each.name) && canUse(workload, each),
       );
       const focus = usable.find(({ name }) => name === site.script.focus);
-      const { laggard, cluster } = site;
-      const id =
-        laggard !== undefined && happens(random, CALLER_SHARES.atLaggard) ? laggard : pick(random, cluster.ids);
-      const others = cluster.ids.filter((each) => each !== id);
-      const doors = doorsAt(id, happens(random, CALLER_SHARES.pinned));
-      const farDoors =
-        laggard === undefined ? undefined : doorsAt(id === laggard ? pick(random, others) : laggard, true);
       if (happens(random, CALLER_SHARES.newVisitor)) visitor = this.newVisitor(workload, random);
       if (usable.length > 0) {
         const bucket = focus !== undefined && happens(random, FOCUS_SHARE) ? focus : pick(random, usable);
-        await this.take({ workload, bucket, doors, farDoors, random, visitor });
+        await this.take({ workload, bucket, random, visitor, ...this.drawDoors(workload, random) });
       }
       const pauseMs =
         below(random, 2 * PAUSE_MS[workload]) / (performance.now() < this.hurryUntilMs ? HURRY_FACTOR : 1);
@@ -175,8 +206,30 @@ export class Workloads {
     }
   }
 
+  /** The doors of a node, and those on the other side of the slow links. A client that is not pinned chooses its node. */
+  private drawDoors(caller: string, random: Random, timeoutMs = TIMEOUT_MS): Pick<Turn, "doors" | "farDoors"> {
+    const { site, opened } = this;
+    const { laggard, cluster } = site;
+    const doorsAt = (id: string, isPinned: boolean) => {
+      const who = `${caller} ${isPinned ? "at" : "from"} ${id}`;
+      const options = { url: cluster.member(id).url, timeoutMs, onlyGivenNodes: isPinned };
+      if (!opened.has(who)) opened.set(who, site.doors(who, options));
+      return opened.get(who) as Doors;
+    };
+
+    const id = laggard !== undefined && happens(random, CALLER_SHARES.atLaggard) ? laggard : pick(random, cluster.ids);
+    const others = cluster.ids.filter((each) => each !== id);
+    const far = id === laggard ? pick(random, others) : laggard;
+    return {
+      doors: doorsAt(id, happens(random, CALLER_SHARES.pinned)),
+      farDoors: far === undefined ? undefined : doorsAt(far, true),
+    };
+  }
+
   private newVisitor(workload: Workload, random: Random): Visitor | undefined {
-    return workload === "session" ? { id: this.site.nextId(), remember: pick(random, ["all"] as const) } : undefined;
+    return workload === "session"
+      ? { id: this.site.nextId(), remember: pick(random, ["all", "writes"] as const) }
+      : undefined;
   }
 
   private take(turn: Turn): Promise<void> {
@@ -184,9 +237,7 @@ export class Workloads {
     const { workload, bucket, isHeld = false } = turn;
     const beganMs = nowMs();
     const request = site.guard(async () => {
-      await this.send(turn).catch((error) => {
-        if (!(error instanceof MurmurError)) throw error;
-      });
+      await this.send(turn).catch(ignoreFailure);
       site.tally.requested({ workload, bucket: bucket.name, isHeld, beganMs, endedMs: nowMs() });
     });
     this.open.set(request, [bucket.name, ...this.partnersOf(turn).map(({ name }) => name)]);
@@ -207,8 +258,8 @@ export class Workloads {
     const { shape: own, redisShapes = [] } = traitsOf(kindOf(bucket.settings));
     const shape = workload === "redis" ? pick(random, redisShapes) : (own as Shape);
     const number = below(random, visitor?.remember === "all" ? WEAK_KEYS : KEYS);
-    const place = this.placeOf(turn, shape, `${number}`);
-    if (!turn.isHeld && happens(random, SHARES.read)) return this.read(turn, shape, place);
+    const place = this.placeOf(turn, shape, turn.ownKey ?? `${number}`);
+    if (!turn.isHeld && turn.ownKey === undefined && happens(random, SHARES.read)) return this.read(turn, shape, place);
 
     const isRemoval = happens(random, SHARES.remove);
     const mayBeWeak = number < WEAK_KEYS && (!isRemoval || WEAKLY_REMOVED.includes(kindOf(bucket.settings)));
@@ -219,11 +270,12 @@ export class Workloads {
   private async read(turn: Turn, shape: Shape, drawn: Place): Promise<void> {
     const { workload, bucket, doors, random } = turn;
     const { read, range } = waysOf(workload);
-    const isRange = shape === "row" && range !== undefined && happens(random, SHARES.wholeRow);
+    const isRange =
+      shape === "row" && range !== undefined && turn.visitor?.remember !== "all" && happens(random, SHARES.wholeRow);
     const place = { ...drawn, consistency: readLevelOf(turn), ...(isRange && { sort: undefined }) };
     const way = pick(random, isRange ? range : read);
     const scope = slotOf(place.key, place.sort);
-    const terms = termsOf(turn, place.consistency, "read");
+    const terms = termsOf(turn, place.consistency, isRange ? "list" : "read");
     const check = `read at ${terms.strength}${terms.session ? " in a session" : ""}`;
     this.site.note(`${doors.who} reads ${bucket.name} ${scope} at ${place.consistency ?? "its default"}`);
     const found = await this.site.read(check, bucket, scope, () => way(doors, place), terms);
@@ -312,6 +364,10 @@ export class Workloads {
   }
 }
 
+function ignoreFailure(error: unknown): void {
+  if (!(error instanceof MurmurError)) throw error;
+}
+
 function waysOf(workload: Workload): Ways {
   return WAYS[workload as DataWorkload];
 }
@@ -329,10 +385,13 @@ function writeLevelOf({ bucket, random, visitor }: Turn, mayBeWeak: boolean): Le
   return level ?? (visitor?.remember === "all" && !mayBeWeak ? "QUORUM" : undefined);
 }
 
-/** Without a level, a session reads at ONE, and also writes at ONE unless it remembers only its writes. */
-function termsOf({ visitor }: Turn, level: Level | undefined, use: "read" | "write"): Terms {
+/** Without a level, a session uses ONE. One that remembers only writes does so only to read a key. */
+function termsOf({ visitor }: Turn, level: Level | undefined, use: "read" | "list" | "write"): Terms {
   const isWeakByDefault = visitor !== undefined && (use === "read" || visitor.remember === "all");
-  return { strength: strengthOf(level ?? (isWeakByDefault ? "ONE" : "QUORUM")), session: visitor };
+  return {
+    strength: strengthOf(level ?? (isWeakByDefault ? "ONE" : "QUORUM")),
+    session: use === "list" ? undefined : visitor,
+  };
 }
 
 function effectOf({ key, sort, id, ttlMs }: Put): Effect {

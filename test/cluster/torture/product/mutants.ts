@@ -1,0 +1,36 @@
+/** Broken consistency levels, each of which the episodes must find: `npm run torture -- product --mutant NAME`. */
+import type { Mutant } from "../../../sim/mutants/mutant.js";
+
+export const MUTANT_EPISODES_MAX = 5;
+
+export interface ProductMutant extends Mutant {
+  /** The checks that count as a kill. Any other failure may be a fault of the sound product. */
+  readonly checks: RegExp;
+}
+
+/** Gives a call of the direct path a request at ONE in place of one at QUORUM. */
+function lowered(call: string): Mutant["edits"] {
+  const request = 'request.level === "QUORUM" ? { ...request, level: "ONE" } : request';
+  return [{ file: "server/http/server/direct-requests.js", find: `${call}(request,`, replace: `${call}(${request},` }];
+}
+
+export const PRODUCT_MUTANTS: readonly ProductMutant[] = [
+  {
+    name: "direct-read-at-one",
+    defect: "the direct path answers a read at QUORUM from one replica",
+    edits: lowered("edge.reads.read"),
+    checks: /^read at QUORUM/,
+  },
+  {
+    name: "direct-write-at-one",
+    defect: "the direct path acknowledges a write at QUORUM when one replica has it",
+    edits: lowered("edge.node.write"),
+    checks: /^read at QUORUM/,
+  },
+  {
+    name: "session-never-asks-further",
+    defect: "a session is content with a replica that lacks what it has seen",
+    edits: [{ file: "core/coordinator/sessions.js", find: "seen === undefined || !outcome.ok", replace: "true" }],
+    checks: /^read at \w+ in a session/,
+  },
+];
