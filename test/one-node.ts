@@ -17,11 +17,11 @@ export interface OneNode {
 }
 
 /** Starts the node, and waits until it is ready. `settings` are further lines of its cluster file. */
-export async function startOneNode(settings: string): Promise<OneNode> {
+export async function startOneNode(settings: string, cluster = "test"): Promise<OneNode> {
   const folder = mkdtempSync(join(tmpdir(), "murmur-one-node-"));
   const [port, peer] = (await freePorts(2)) as [number, number];
   const nodes = `nodes: [{ id: n1, host: 127.0.0.1, http: ${port}, peer: ${peer} }]`;
-  const text = withPace(`cluster: test\npartitions: 4\ndurability: os\n${nodes}\n${settings}\n`, PATIENT);
+  const text = withPace(`cluster: ${cluster}\npartitions: 4\ndurability: os\n${nodes}\n${settings}\n`, PATIENT);
   const config = parseClusterFile(text, join(folder, "cluster.yaml"));
   assert.ok(!Array.isArray(config), JSON.stringify(config));
   const log = { info: () => {}, warn: () => {} };

@@ -52,7 +52,7 @@ export const PROBLEMS = {
   "uri-too-long": { status: 414, title: "The address is too long" },
   /** The request has a `Content-Encoding`, or the body of a POST is not JSON. */
   "unsupported-media-type": { status: 415, title: "Unsupported media type" },
-  /** The header `Expect: cluster=NAME` names another cluster. */
+  /** The header `Murmur-Cluster`, or `Expect: cluster=NAME`, names another cluster. */
   "expectation-failed": { status: 417, title: "Expectation failed" },
   /** The request's host is not in `security.allowedHosts`. See docs/reference/configuration.md. */
   "unknown-host": { status: 421, title: "Not a host of this node" },

@@ -1,7 +1,9 @@
 /**
  * The addresses of the option `nodes`. Only their origins count: a proxy that rewrites paths also decodes the keys in them.
  */
+
 import { X509Certificate } from "node:crypto";
+import { mayHaveSecret, withoutSecrets } from "../util/network.js";
 import type { HttpOutcome } from "./connection/messages.js";
 import { badRequest, type ErrorFacts } from "./errors.js";
 import { shown } from "./json.js";
@@ -38,8 +40,18 @@ export function checkedCa(
 
 function originOf(node: string): string {
   const url = URL.canParse(node) ? new URL(node) : undefined;
-  if ((url?.protocol === "http:" || url?.protocol === "https:") && url.hostname !== "") return url.origin;
-  throw badRequest(`a node is an address such as http://127.0.0.1:8101, not ${shown(node)}`);
+  if ((url?.protocol === "http:" || url?.protocol === "https:") && url.hostname !== "") {
+    if (mayHaveSecret(url)) {
+      warnOnce(
+        `the client ignores a token, password or query in the URL of ${url.origin}`,
+        () => "; give a token as the option `token`",
+      );
+    }
+    return url.origin;
+  }
+  // An object may have a password in any of its fields.
+  const found = Object(node) === node ? "this object" : shown(typeof node === "string" ? withoutSecrets(node) : node);
+  throw badRequest(`a node is an address such as http://127.0.0.1:8101, not ${found}`);
 }
 
 /** The paths that valid addresses have, by their origins. Each gets a warning, since earlier releases took them too. */

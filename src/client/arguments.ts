@@ -12,6 +12,7 @@ import { durationText, nearestName, parseDurationMs, TIMER_MS_MAX, wholeMs } fro
 import type { BatchLevels, BatchOptions } from "./batch-types.js";
 import { badRequest } from "./errors.js";
 import { shown } from "./json.js";
+import { warnOnce } from "./option-checks.js";
 import type { Abort, Consistency, DeleteOptions, LevelOptions, MurmurClientOptions, PutOptions } from "./options.js";
 
 const NAME = /^(?!\.+$)[A-Za-z0-9_.-]{1,64}$/;
@@ -219,7 +220,7 @@ export function authorizeWith(
     throw badRequest(`token: it would travel unencrypted to ${exposed}; use https://, or set allowPlainToken: true`);
   }
   // A function that returns no token is no error of this call: the node answers that it needs one.
-  const header = typeof token === "function" ? () => headerOf(token()) : constant(headerOf(token));
+  const header = typeof token === "function" ? () => headerOfReturned(token()) : constant(headerOf(token));
   if (typeof token !== "function" && header().length === 0) {
     throw badRequest("token takes the text of a token, or a function that returns it");
   }
@@ -227,8 +228,21 @@ export function authorizeWith(
   return (url) => (isSafe(url) ? header : constant(NO_HEADER));
 }
 
-function headerOf(text: unknown): readonly string[] {
+function headerOf(token: unknown): readonly string[] {
+  // A token that is read from a file ends with a line break.
+  const text = typeof token === "string" ? token.trim() : token;
   return typeof text === "string" && HEADER_VALUE.test(text) ? ["Authorization", `Bearer ${text}`] : NO_HEADER;
+}
+
+function headerOfReturned(token: unknown): readonly string[] {
+  const header = headerOf(token);
+  if (token && header.length === 0) {
+    warnOnce(
+      "the function of the option `token` has returned no token",
+      () => ": that is a string without spaces, not a promise or a Buffer",
+    );
+  }
+  return header;
 }
 
 function constant<Value>(value: Value): () => Value {

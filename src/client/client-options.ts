@@ -3,16 +3,32 @@
  */
 
 import { nearestName } from "../util/text.js";
-import { type Authorize, checkedTimer } from "./arguments.js";
+import { checkedCa } from "./addresses.js";
+import { type Authorize, authorizeWith, checkedTimer } from "./arguments.js";
+import { checkedPin } from "./cluster-identity.js";
 import { badRequest } from "./errors.js";
 import { shown } from "./json.js";
 import { AT_LEAST_ONE, CLIENT_LIMITS, type ClientLimits } from "./limits.js";
+import { KnownNodes } from "./nodes.js";
 import type { MurmurClientOptions } from "./options.js";
+import type { ClientWorld } from "./world.js";
 
 /** Longer waits would look like a stall to callers. */
 const COALESCE_MS_MAX = 1000;
 
-export function withHeaders(authorize: Authorize, headersFor: MurmurClientOptions["headersFor"]): Authorize {
+export function knownNodesOf(
+  options: MurmurClientOptions,
+  urls: readonly string[],
+  world: ClientWorld,
+  limits: ClientLimits,
+): KnownNodes {
+  const { datacenter, onlyGivenNodes, headersFor, cluster } = options;
+  const authorize = withHeaders(authorizeWith(options, urls), headersFor);
+  const ca = checkedCa(options.ca, urls);
+  return new KnownNodes(urls, world, limits, datacenter, authorize, ca, onlyGivenNodes, checkedPin(cluster));
+}
+
+function withHeaders(authorize: Authorize, headersFor: MurmurClientOptions["headersFor"]): Authorize {
   if (headersFor === undefined) return authorize;
   return (url) => () => [...authorize(url)(), ...Object.entries(headersFor(url)).flat()];
 }

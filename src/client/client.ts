@@ -12,7 +12,7 @@
 
 import { TokenBucket } from "../util/token-bucket.js";
 import { TransientSet } from "../util/transient-map.js";
-import { checkedCa, checkedUrls, droppedPathsOf } from "./addresses.js";
+import { checkedUrls, droppedPathsOf } from "./addresses.js";
 import { alterBucket, createBucket, dropBucket, listBuckets } from "./admin/buckets.js";
 import { createIndex, dropIndex, listIndexes } from "./admin/indexes.js";
 import type {
@@ -24,7 +24,7 @@ import type {
   ListedBucket,
   ListedIndex,
 } from "./admin/types.js";
-import { authorizeWith, checkBucket, checkedTimeout, levelsOf, NO_LEVELS } from "./arguments.js";
+import { checkBucket, checkedTimeout, levelsOf, NO_LEVELS } from "./arguments.js";
 import { runBatch } from "./batch.js";
 import { checkedBatch } from "./batch-checks.js";
 import type {
@@ -39,7 +39,7 @@ import type {
 import { ClientBucket } from "./bucket.js";
 import { checkOwnLevels, withBucketNames } from "./bucket-objects.js";
 import { CallQueue } from "./call-turns.js";
-import { checkedLimits, checkedWindow, withHeaders } from "./client-options.js";
+import { checkedLimits, checkedWindow, knownNodesOf } from "./client-options.js";
 import { learnNow } from "./cluster-call.js";
 import { ClusterClock } from "./cluster-clock.js";
 import { Contexts } from "./contexts.js";
@@ -57,7 +57,6 @@ import type {
   Subscription,
 } from "./messaging/types.js";
 import { NodeLimits } from "./node-limits.js";
-import { KnownNodes } from "./nodes.js";
 import { checkBucketOptions, checkOptions } from "./option-checks.js";
 import type {
   Bucket,
@@ -276,9 +275,7 @@ export class MurmurClient {
     if (options.hedge !== undefined && options.hedge !== "never")
       throw badRequest('hedge: the client takes only "never"');
     this.coalesceMs = checkedWindow(options.coalesceMs);
-    const authorize = withHeaders(authorizeWith(options, urls), headersFor);
-    const ca = checkedCa(options.ca, urls);
-    const knownNodes = new KnownNodes(urls, world, limits, options.datacenter, authorize, ca, options.onlyGivenNodes);
+    const knownNodes = knownNodesOf(options, urls, world, limits);
     const clock = new ClusterClock(world);
     this.shared = {
       knownNodes,
@@ -306,6 +303,11 @@ export class MurmurClient {
     };
     this.begun = { ...this.shared, isBegun: true };
     this.subscriptions = new Subscriptions(this.shared);
+    knownNodes.ownCluster.onSwitch = () => {
+      this.shared.learner.forget();
+      this.shared.contexts.clear();
+      this.subscriptions.reopen();
+    };
   }
 
   /**

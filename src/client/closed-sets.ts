@@ -34,5 +34,5 @@ export type ReplicaState = "same" | "behind" | "failed" | "pending";
 /** The codes of errors: those of nodes, of the client, and of documents. The answer of a proxy has one such as `status-502`. */
 export type ErrorCode = ProblemCode | ClientCode | DocumentCode;
 
-type ClientCode = "connection" | "closed" | "bad-answer" | "siblings" | "locked" | "lock-lost";
+type ClientCode = "connection" | "closed" | "bad-answer" | "siblings" | "locked" | "lock-lost" | "other-cluster";
 type DocumentCode = "faulty-update" | "incomplete-document" | "not-a-document" | "wrong-buckets";

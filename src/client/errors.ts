@@ -119,6 +119,21 @@ export class SiblingsError extends MurmurError {
   }
 }
 
+// Bundlers copy this module, and one client may serve several copies. So each class also knows the errors of its twins.
+for (const [name, errorClass] of Object.entries({
+  ...{ MurmurError, UnavailableError, TimeoutError, OverloadedError, FailedError },
+  ...{ BadRequestError, ConnectionError, ClosedError, SiblingsError },
+})) {
+  const brand = Symbol.for(`murmurdb.${name}`);
+  Object.defineProperty(errorClass.prototype, brand, { value: true });
+  Object.defineProperty(errorClass, Symbol.hasInstance, {
+    value(this: unknown, error: unknown): boolean {
+      // An application's subclass inherits this function, but has no brand of its own.
+      return this === errorClass ? brand in Object(error) : Function.prototype[Symbol.hasInstance].call(this, error);
+    },
+  });
+}
+
 const CLASS_OF: Readonly<Record<string, new (facts: ErrorFacts) => MurmurError>> = {
   unavailable: UnavailableError,
   "clock-skew": UnavailableError,

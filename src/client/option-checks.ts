@@ -5,6 +5,7 @@
  * listing. Any other is ignored with one warning, because programs pass one object of options to all calls.
  */
 
+import { withoutSecrets } from "../util/network.js";
 import { nearestName } from "../util/text.js";
 import type { BatchChange, BatchDelete, BatchOptions, BatchPut, BatchRead } from "./batch-types.js";
 import type { EditOptions } from "./collection-types.js";
@@ -81,6 +82,7 @@ const SESSION: Names<SessionOptions> = { ...LEVELS, remember: true, ttl: true, o
 const CLIENT: Names<MurmurClientOptions> = {
   ...BUCKET,
   nodes: true,
+  cluster: true,
   ca: true,
   datacenter: true,
   timeoutMs: true,
@@ -234,7 +236,10 @@ const FLAGS: ReadonlySet<string> = new Set(["ifAbsent", "single", "pattern", "re
 export function checkOptions(call: Call, options: object, circumstances: Circumstances = USUAL): void {
   const { place = call } = circumstances;
   if (typeof options === "string" || (typeof options === "number" && call === "put")) {
-    throw badRequest(`${place} takes its options as an object, not ${JSON.stringify(options)}; ${allOf(call)}`);
+    // In place of the options of a client, people give an address, which may have a password.
+    const text = String(JSON.stringify(options));
+    const found = call === "MurmurClient" ? withoutSecrets(text) : text;
+    throw badRequest(`${place} takes its options as an object, not ${found}; ${allOf(call)}`);
   }
   const taken = OPTION_NAMES[call];
   for (const name in options) {

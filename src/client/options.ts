@@ -32,6 +32,8 @@ export interface MurmurClientOptions extends LevelOptions {
    * speaks with all of them as with these: with `https://` addresses always over TLS.
    */
   readonly nodes: readonly string[];
+  /** The only cluster that the client may talk to, as `NAME` or `NAME/ID`. Default: the one that `nodes` lead to. */
+  readonly cluster?: string | undefined;
   /** The content of the cluster's `ca.crt` (PEM), for `https://`. Default: the certificate authorities of the system. */
   readonly ca?: string | Uint8Array | undefined;
   /** Send requests only to nodes of this datacenter, so that `LOCAL_QUORUM` always means the same one. Default: all. */

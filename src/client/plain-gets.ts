@@ -65,6 +65,7 @@ export class PlainGets {
     // An operation tells the node which owner is late.
     if (owners.length === 0 || owners.some(isLate)) return undefined;
     const endpoint = knownNodes.choose(owners, NOT_TRIED);
+    if (endpoint === undefined) return undefined;
     const nowMs = this.world.nowMs();
     const waitMs = Math.max(1, Math.min(knownNodes.hedgeDelayMs(endpoint, nowMs), knownNodes.stallDelayMs(nowMs)));
     if (waitMs >= timeoutMs) return undefined;

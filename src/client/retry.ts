@@ -13,7 +13,7 @@ import { type Backoff, fullJitterMs } from "../util/backoff.js";
 import { asBuffer } from "../util/bytes.js";
 import { tryParseJson } from "../util/exact-json.js";
 import { fraction, type Random } from "../util/seeded-random.js";
-import type { HttpOutcome } from "./connection/messages.js";
+import type { HttpAnswer, HttpOutcome } from "./connection/messages.js";
 import { problemSubjectOf } from "./earlier-releases.js";
 import type { ErrorFacts } from "./errors.js";
 import type { ClientLimits } from "./limits.js";
@@ -27,6 +27,8 @@ interface Failure {
   readonly retryAfterMs: number | undefined;
   /** How many owners the level needs. If set, the owners have refused, and not the node that called them. */
   readonly required?: number | undefined;
+  /** A proxy has answered in place of its node: see `isGatewayError`. */
+  readonly isOfGateway?: boolean;
 }
 
 /**
@@ -57,6 +59,7 @@ const REPEATABLE: ReadonlySet<string> = new Set<FailureCode>([
 export function retryRuleFor(failure: Failure, wasUnsent: boolean, isIdempotent = false): RetryRule {
   if (wasUnsent || failure.code === "draining") return "free";
   if (failure.mayHaveApplied && !isIdempotent) return "never";
+  if (failure.isOfGateway) return "budget";
   if (failure.code === "unavailable" || failure.code === "behind") return "owners";
   return REFUSED_HERE.has(failure.code) || REPEATABLE.has(failure.code) ? "budget" : "never";
 }
@@ -134,6 +137,7 @@ export function failureOfAnswer(
     code,
     detail: inWordsOfCallers(detail, subject),
     subject,
+    isOfGateway: isGatewayError({ status, body }),
     status,
     level: problem.level,
     required: problem.required,
@@ -144,6 +148,19 @@ export function failureOfAnswer(
     limits: typeof problem.limits === "object" && problem.limits !== null ? problem.limits : undefined,
     node,
   };
+}
+
+export const GATEWAY_STATUSES: readonly number[] = [502, 503, 504];
+
+/**
+ * Whether a proxy says that its node did not answer, which counts as a broken connection. With these statuses a node
+ * sends a problem, or a report of its health.
+ */
+export function isGatewayError({ status, body }: Pick<HttpAnswer, "status" | "body">): boolean {
+  if (!GATEWAY_STATUSES.includes(status)) return false;
+  const { code, detail, ready, serving } = Object(tryParseJson(asBuffer(body).toString("utf8")));
+  const isProblem = TRUSTED.has(code) || (typeof code === "string" && typeof detail === "string");
+  return !isProblem && (ready ?? serving) === undefined;
 }
 
 /** Nodes name parameters and headers, which callers know as options and methods. */

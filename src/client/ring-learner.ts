@@ -51,7 +51,18 @@ export class RingLearner {
 
   /** Starts to learn if it is time. Called with each request. */
   tick(nowMs: number): void {
-    if (nowMs >= this.dueMs && !this.isLearning) this.begin(nowMs, this.knownNodes.toAsk());
+    if (nowMs < this.dueMs || this.isLearning) return;
+    this.begin(nowMs, this.knownNodes.toAsk());
+    void this.knownNodes.ownCluster.review();
+  }
+
+  /** The client has changed to another cluster, whose steps and digests have nothing to do with the known ones. */
+  forget(): void {
+    this.known = undefined;
+    this.facts = undefined;
+    this.news = undefined;
+    this.step = 0;
+    this.dueMs = 0;
   }
 
   /** Learns a later step at once. By the next request, all nodes that the client knows may be gone. */
@@ -88,6 +99,7 @@ export class RingLearner {
   async learn(get: (path: string) => Promise<unknown>): Promise<ClusterFacts> {
     const askedMs = this.world.nowMs();
     const cluster = await clusterAfter(this.facts?.cluster, get);
+    this.knownNodes.ownCluster.accept(cluster);
     // A node that refuses requests may do so because its clock is wrong.
     this.isTimed = !cluster.refusing && this.clock.onRead(cluster.clockMs, askedMs);
     const known = fingerprint(cluster);
@@ -98,6 +110,8 @@ export class RingLearner {
     if (known !== this.known) {
       const kept = this.facts?.ring;
       const ring = kept?.layout.digest === cluster.layout.digest ? kept : checkedRing(await get("/v1/ring"));
+      // The client may have changed its cluster while it waited for the ring.
+      this.knownNodes.ownCluster.accept(cluster);
       this.knownNodes.learn(cluster, ring);
       this.facts = { cluster, ring };
     }
@@ -107,6 +121,8 @@ export class RingLearner {
   }
 
   private async learnFromAny(endpoints: Iterable<Endpoint>): Promise<boolean> {
+    const { nodes, ownCluster } = this.knownNodes;
+    if (!nodes.some(({ isTrusted }) => isTrusted)) await ownCluster.findMember();
     for (const endpoint of endpoints) {
       try {
         await this.learn((path) => this.json(endpoint, path));
@@ -119,7 +135,8 @@ export class RingLearner {
   }
 
   private async json(endpoint: Endpoint, path: string): Promise<unknown> {
-    const body = this.isClosed ? undefined : await endpoint.fetch(path, this.limits.refreshTimeoutMs);
+    const mayAsk = !this.isClosed && endpoint.isTrusted;
+    const body = mayAsk ? await endpoint.fetch(path, this.limits.refreshTimeoutMs) : undefined;
     return body && JSON.parse(asBuffer(body).toString());
   }
 }

@@ -16,6 +16,7 @@ import type {
 } from "../api/reports/reports.js";
 import type { FileSettings } from "../api/reports/settings-reports.js";
 import { valueJson } from "../api/value-json.js";
+import { clusterIdOf } from "../core/cluster-log/founding.js";
 import { nodesOf } from "../core/cluster-log/next-command.js";
 import { overrideTexts } from "../core/config/bucket-overrides.js";
 import {
@@ -188,6 +189,7 @@ function clusterStatus(
   const dataLoss = localNode.lostData();
   return {
     cluster: config.cluster,
+    clusterId: localNode.clusterLog?.state === undefined ? "" : clusterIdOf(localNode.clusterLog.state),
     self,
     version: host.version,
     partitions: config.partitions,

@@ -121,3 +121,13 @@ export function isConnectError({ syscall, cause, errors }: NodeJS.ErrnoException
   const inner: unknown[] = Array.isArray(errors) ? errors : [cause];
   return inner.length > 0 && inner.every((each) => typeof each === "object" && each && isConnectError(each as Error));
 }
+
+/** Whether an address has a user, a password or a query, which is where people put a token. */
+export function mayHaveSecret({ username, password, search }: URL): boolean {
+  return username !== "" || password !== "" || search !== "";
+}
+
+/** An address for a message, without those parts. It need not be a valid URL. */
+export function withoutSecrets(address: string): string {
+  return address.replace(/^(\w+:\/\/)?.*@/s, "$1***@").replace(/([?#]).*/s, "$1***");
+}

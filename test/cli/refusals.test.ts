@@ -57,7 +57,7 @@ describe("refused requests", () => {
       assert.equal((await cluster.ask(put)).status, status);
     }
     first.instead = (_asked, response) => response.writeHead(503).end("<html>") !== undefined;
-    assert.equal((await cluster.ask(put)).status, 503);
+    await assert.rejects(cluster.ask(put), /its proxy answered 503.*may have been applied/);
     assert.equal(second.asked.length, 0);
   });
 });

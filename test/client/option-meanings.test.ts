@@ -65,9 +65,8 @@ const OPTIONS = {
 type Wish = keyof typeof OPTIONS;
 
 /** These are no options, or need an answer to show their effect: options-on-node.test.ts has `single`. */
-const LEFT_OUT = "bucket key value delete op reads writes nodes ca headersFor single merge reset follow schema".split(
-  " ",
-);
+const LEFT_OUT =
+  "bucket key value delete op reads writes nodes cluster ca headersFor single merge reset follow schema".split(" ");
 
 const READ: Wish[] = ["level", "readLevel"];
 const CONDITIONS: Wish[] = ["version", "condition", "absence", "fence"];
@@ -244,8 +243,9 @@ test("the tables have each option and each call of the client", () => {
     [],
   );
   const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(db.bucket("b")));
-  const inner =
-    "constructor lockKeys putIfVersion putValue change read readerOf asOneCall write start remember".split(" ");
+  const inner = "constructor lockKeys putIfVersion putValue change read readerOf asOneCall write start remember".split(
+    " ",
+  );
   // A query of an index refuses every option that it does not take: see indexes.test.ts.
   assert.deepEqual(
     methods.filter((name) => !(name in CALLS) && name !== "index" && !inner.includes(name)),

@@ -138,6 +138,7 @@ const HINTS_OF_OWNER = report("HintsOfOwner", {
 export type ClusterStatus = TypeOf<typeof CLUSTER>;
 export const CLUSTER = report("Cluster", {
   cluster: text("Its name."),
+  clusterId: text("Tells it from other clusters of this name. Empty until this node has the cluster log.").optional(),
   self: NODE,
   version: text("The version of MurmurDB."),
   partitions: count("Partitions of the ring."),

@@ -12,6 +12,7 @@ import type { ItemAnswer } from "../../api/answers.js";
 import type { ProblemCode, ProblemSubject } from "../../api/problem.js";
 import type { MembersReport } from "../../api/reports/layout-reports.js";
 import { lackOfRelease, problemSubjectOf } from "../../client/earlier-releases.js";
+import { isGatewayError } from "../../client/retry.js";
 import type { ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import {
   type ConfigMistake,
@@ -20,7 +21,7 @@ import {
   parseClusterFile,
 } from "../../server/cluster-file/cluster-file.js";
 import { tryParseJson } from "../../util/exact-json.js";
-import { authority, isLocalUrl } from "../../util/network.js";
+import { authority, isLocalUrl, mayHaveSecret, withoutSecrets } from "../../util/network.js";
 import { TIMER_MS_MAX } from "../../util/text.js";
 import { CommandFailure, EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { invocation, perInvocation } from "../invocation.js";
@@ -76,6 +77,8 @@ export const ANSWER_TIMEOUT_MS = 5000;
  */
 export class Cluster {
   private readonly agent: Agent;
+  /** The URLs whose proxies have answered in place of their nodes. They are tried last. */
+  private readonly lost = new Set<string>();
 
   constructor(
     /** The base URLs of the nodes, which are tried in this order. */
@@ -94,25 +97,30 @@ export class Cluster {
     let refusal: ClusterResponse | undefined;
     let otherCluster: OtherCluster | undefined;
     let isUp = false;
-    for (const url of this.urls) {
+    const onUnanswered = (url: string, reason: string, wasSent: boolean, status?: number): void => {
+      failures.push(`${url} (${reason})`);
+      if (status !== undefined) this.lost.add(url);
+      if (isRepeatable(request) || !wasSent) return;
+      const sentence = `${url} took the request and did not answer (${reason}): it may have been applied`;
+      throw new CommandFailure(EXIT.unreachable, sentence, { code: "unreachable", status, mayHaveApplied: true });
+    };
+
+    for (const url of [...this.urls.filter((each) => !this.lost.has(each)), ...this.lost]) {
       const started = performance.now();
       try {
         const response = await this.send(axios, url, request);
         const answer = answerOf(url, response, performance.now() - started);
-        if (!isRefusalOfNode(answer)) return answer;
-        refusal ??= answer;
+        if (isGatewayError(answer)) onUnanswered(url, `its proxy answered ${answer.status}`, true, answer.status);
+        else if (isRefusalOfNode(answer)) refusal ??= answer;
+        else return answer;
       } catch (error) {
         if (error instanceof OtherCluster) {
           otherCluster ??= error;
           continue;
         }
         if (!axios.isAxiosError(error)) throw error;
-        const reason = reasonOf(error);
-        failures.push(`${url} (${reason})`);
         isUp ||= hasTlsTrouble(error);
-        if (request.method === "GET" || request.isRepeatable || wasNeverSent(error)) continue;
-        const sentence = `${url} took the request and did not answer (${reason}): it may have been applied`;
-        throw new CommandFailure(EXIT.unreachable, sentence, { code: "unreachable", mayHaveApplied: true });
+        onUnanswered(url, reasonOf(error), !wasNeverSent(error));
       }
     }
     if (refusal !== undefined) return refusal;
@@ -159,6 +167,10 @@ export class Cluster {
       transformRequest: (data) => data,
     });
   }
+}
+
+function isRepeatable({ method, isRepeatable = false, headers, query }: ClusterRequest): boolean {
+  return method === "GET" || isRepeatable || (headers?.["Idempotency-Key"] ?? query?.stamp) !== undefined;
 }
 
 /** Loads the CommonJS build of axios, which is one file instead of eighty, and loads in half the time. */
@@ -250,10 +262,12 @@ function nodeUrl(option: string, file: string | undefined): string {
     if (url.protocol === "https:" && !hasCaFile()) trustAsListed(url, configPath(file));
     if (url.protocol === "http:" && hasCaFile())
       say(`--ca does nothing for ${url.origin}: TLS needs an https:// address`);
+    if (mayHaveSecret(url))
+      say("--node: a token, password or query in the URL is ignored; use --token-file or MURMUR_TOKEN");
     useAddress(url);
     return url.origin;
   }
-  throw usage(`--node: expected a URL such as http://127.0.0.1:8101, found ${JSON.stringify(option)}`);
+  throw usage(`--node: expected a URL such as http://127.0.0.1:8101, found ${JSON.stringify(withoutSecrets(option))}`);
 }
 
 /** Trusts the CA of the cluster file if that file lists the node, also when the node is named by `--node`. */

@@ -4,6 +4,7 @@
 
 import { type ClientRequest, type IncomingMessage, request } from "node:http";
 import type { ProblemAnswer } from "../../api/answers.js";
+import { isGatewayError } from "../../client/retry.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import { EventParser } from "../../util/event-parser.js";
 import { tryParseJson } from "../../util/exact-json.js";
@@ -71,7 +72,7 @@ export class EventFollower {
       else if (response.statusCode === EXPECTATION_FAILED && expected !== undefined) {
         const onOther = (error: Error) => lose({ reason: otherClusterReason(error), isAnswer: true });
         expected.confirm(url).then(startAgain, onOther);
-      } else readRefusal(response, (reason) => lose({ reason, isAnswer: true }));
+      } else readRefusal(response, lose);
     });
     sent.end();
     this.sent = sent;
@@ -115,14 +116,16 @@ function otherClusterReason(error: Error): string {
 }
 
 /** Why there is no stream: the node's own reason if it gives one. */
-function readRefusal(response: IncomingMessage, onReason: (reason: string) => void): void {
+function readRefusal(response: IncomingMessage, lose: (loss: Loss) => void): void {
   let body = "";
   response.setEncoding("utf8").on("data", (text: string) => {
     if (body.length < REFUSAL_CHARACTERS_MAX) body += text;
   });
   response.on("close", () => {
     const { code, detail } = (parsed(body) ?? {}) as Partial<ProblemAnswer>;
-    onReason(code === undefined ? `status ${response.statusCode} and no events` : `${code}: ${detail}`);
+    const { statusCode: status = 0 } = response;
+    const reason = code === undefined ? `status ${status} and no events` : `${code}: ${detail}`;
+    lose({ reason, isAnswer: !isGatewayError({ status, body: Buffer.from(body) }) });
   });
 }
 

@@ -1,10 +1,10 @@
 /**
- * The header `Expect: cluster=NAME`, which names the command's cluster in each request.
+ * The headers `Murmur-Cluster` and `Expect: cluster=NAME`, which name the command's cluster in each request.
  * A node of another cluster refuses the request and changes nothing: two projects
  * with the same ports never write into each other's data.
  *
- * A node of release 0.1.0 refuses each such header, because it does not know it. It is
- * asked for the name of its cluster once, and then gets requests without the header.
+ * Nodes before release 0.6.0 know only `Expect`, which nginx removes. Caddy and nodes of release 0.1.0 refuse it. Such
+ * an address is asked for the name of its cluster once, and then gets requests without that header.
  */
 import { CommandFailure, EXIT } from "../exit.js";
 import { shown } from "../output/terminal.js";
@@ -39,7 +39,7 @@ export class ExpectedCluster {
   ) {}
 
   headersFor(url: string): Readonly<Record<string, string>> {
-    return this.confirmed.has(url) ? {} : { Expect: `cluster=${this.name}` };
+    return { "Murmur-Cluster": this.name, ...(this.confirmed.has(url) ? {} : { Expect: `cluster=${this.name}` }) };
   }
 
   /** After a 417: resolves when the request may be sent again, and fails when the node belongs to another cluster. */

@@ -1,9 +1,11 @@
 /**
  * The client library, for commands that work for long: it chooses among the nodes, and repeats what is safe to repeat.
  */
-import { MurmurClient, type MurmurError } from "../../client/client.js";
+
+import { MurmurClient, MurmurError } from "../../client/client.js";
 import { CommandFailure, EXIT } from "../exit.js";
 import { type Cluster, failureOf } from "./cluster.js";
+import { EXPECTATION_FAILED } from "./expected-cluster.js";
 import { trustedCa } from "./tls.js";
 import { tokenHeaders } from "./token.js";
 
@@ -19,9 +21,25 @@ export function clientOf({ urls, expected }: Pick<Cluster, "urls" | "expected">,
   });
 }
 
+/** Makes a call once more if it was refused only for its header `Expect`, as by some proxies. */
+export async function withConfirmation<Result>(
+  { urls, expected }: Cluster,
+  call: () => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await call();
+  } catch (error) {
+    const isRefused = error instanceof MurmurError && error.status === EXPECTATION_FAILED && !error.mayHaveApplied;
+    if (!isRefused || expected === undefined) throw error;
+    await Promise.allSettled(urls.map((url) => expected.confirm(url)));
+    return await call();
+  }
+}
+
 /** The failure that ends the command, from an error of the library. Without a status, no node has answered. */
 export function commandFailureOf({ code, detail, status, mayHaveApplied }: MurmurError): CommandFailure {
   const isUnanswered = status === undefined && (code === "connection" || code === "timeout");
-  if (isUnanswered) return new CommandFailure(EXIT.unreachable, detail, { code: "unreachable", mayHaveApplied });
+  if (isUnanswered || /^status-50[234]$/.test(code))
+    return new CommandFailure(EXIT.unreachable, detail, { code: "unreachable", mayHaveApplied });
   return failureOf({ code, detail, mayHaveApplied });
 }

@@ -4,7 +4,7 @@
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { EventParser } from "../../util/event-parser.js";
-import type { Endpoint } from "../connection/endpoint.js";
+import { type Endpoint, OTHER_CLUSTER } from "../connection/endpoint.js";
 import type { HttpOutcome } from "../connection/messages.js";
 import { errorOf, type MurmurError } from "../errors.js";
 import { failureOf, failureOfAnswer } from "../retry.js";
@@ -37,7 +37,8 @@ const OPENING_SHARE = 0.5;
 export class Stream {
   /** Undefined until the node has said hello. */
   id: string | undefined;
-  private readonly request: ClientRequest;
+  /** The `#` hides the token in its headers from `inspect`. */
+  readonly #request: ClientRequest;
   private isOver = false;
   private readonly parser = new EventParser((event, json) => this.onEvent(event, json));
   private hasHeard = false;
@@ -49,9 +50,9 @@ export class Stream {
     readonly endpoint: Endpoint,
     private readonly listener: StreamListener,
   ) {
-    this.request = endpoint.openStream("/v1/subscribe");
-    this.request.on("response", (response) => this.onResponse(response));
-    this.request.on("error", (error: NodeJS.ErrnoException) => this.onBroken(error.code ?? error.message));
+    this.#request = endpoint.openStream("/v1/subscribe");
+    this.#request.on("response", (response) => this.onResponse(response));
+    this.#request.on("error", (error: NodeJS.ErrnoException) => this.onBroken(error.code ?? error.message));
     this.watch(parts.timeoutMs * OPENING_SHARE);
   }
 
@@ -81,7 +82,7 @@ export class Stream {
   close(): void {
     this.isOver = true;
     this.cancelWatch();
-    this.request.destroy();
+    this.#request.destroy();
   }
 
   private onResponse(response: IncomingMessage): void {
@@ -89,8 +90,13 @@ export class Stream {
     const { url } = this.endpoint;
     response.on("error", (error: NodeJS.ErrnoException) => this.onBroken(error.code ?? error.message));
     if (status === 404) return this.end(errorOf(tooOld(url)));
+    // A proxy that refuses `Expect` sends no body.
+    if (status === OTHER_CLUSTER) this.parts.knownNodes.ownCluster.onRefused(this.endpoint);
     if (status !== 200) {
-      response.once("data", (body) => this.end(errorOf(failureOfAnswer(status, undefined, body, false, url))));
+      response.once("data", (body) => {
+        this.endpoint.recordEnding({ kind: "answer", status, headers: response.headers, body });
+        this.end(errorOf(failureOfAnswer(status, undefined, body, false, url)));
+      });
     } else response.setEncoding("utf8").on("data", (text: string) => this.onText(text));
     response.on("end", () => this.onBroken(`the stream has ended, with the status ${status}`));
   }

@@ -83,6 +83,12 @@ export class Subscriptions {
     this.advance();
   }
 
+  /** Moves all subscriptions to the cluster that the client has changed to. */
+  reopen(): void {
+    this.leave();
+    this.advance();
+  }
+
   private all(): Listening[] {
     return [...this.wanted.values()].flatMap((all) => [...all]);
   }
@@ -186,6 +192,7 @@ export class Subscriptions {
   }
 
   private open(endpoint = this.parts.knownNodes.choose([], this.tried)): void {
+    if (endpoint === undefined) return void this.awaitMember();
     try {
       this.stream = new Stream(this.parts, endpoint, {
         onOpen: () => this.advance(),
@@ -197,6 +204,13 @@ export class Subscriptions {
     } catch (cause) {
       this.onEnd(errorOf({ code: "bad-request", status: 400, detail: String(cause), cause }));
     }
+  }
+
+  private async awaitMember(): Promise<void> {
+    const problem = await this.parts.knownNodes.ownCluster.findMember();
+    if (this.wanted.size === 0 || this.stream !== undefined) return;
+    if (problem === undefined) this.advance();
+    else this.onEnd(errorOf(problem));
   }
 
   private leave(): void {
@@ -218,7 +232,7 @@ export class Subscriptions {
     this.tried = endpoint === undefined || this.tried.includes(endpoint) ? [] : [...this.tried, endpoint];
     this.parts.learner.refreshSoon();
     this.tryLater();
-    const isLasting = error.code === "unauthorized" || error.code === "bad-request";
+    const isLasting = ["unauthorized", "bad-request", "other-cluster"].includes(error.code);
     for (const { settle, options } of this.all()) {
       if (settle !== undefined && isLasting) settle(error);
       if (settle === undefined && !wasEffective) callSafely(() => options.onError?.(error));
@@ -229,7 +243,7 @@ export class Subscriptions {
   private async moveToServing(): Promise<void> {
     const { stream, parts } = this;
     const other = parts.knownNodes.choose([], stream === undefined ? [] : [stream.endpoint]);
-    const isServing = (await other.fetch("/health/serving", parts.timeoutMs).catch(() => {})) !== undefined;
+    const isServing = (await other?.fetch("/health/serving", parts.timeoutMs).catch(() => {})) !== undefined;
     if (!isServing || stream !== this.stream || other === stream?.endpoint) return;
     this.leave();
     this.open(other);

@@ -8,6 +8,8 @@
  * - A log that follows another has the time of its founding as its rank, so the newest wins. A count of recoveries
  *   would not do: a restore sets it back, and a node of the abandoned cluster would then bring back its layout.
  */
+import { asBuffer, utf8 } from "../../util/bytes.js";
+import { hash128 } from "../../util/hash.js";
 import type { NodeId } from "../ports.js";
 import type { Topology } from "../ring/topology.js";
 import type { ProgressReports } from "./next-command.js";
@@ -39,13 +41,21 @@ export function firstState(
 
 export function recoveredState(state: ClusterState, attribution: Attribution, founder: NodeId): ClusterState {
   const rank = Math.max(Number(state.logId.slice(0, DIGITS)) + 1, attribution.atMs);
-  const renamed = { ...state, logId: logIdOf(rank, attribution, founder) };
+  const renamed = { ...state, logId: `${logIdOf(rank, attribution, founder)}/${clusterIdOf(state)}` };
   return apply(renamed, { kind: "recover", ...attribution, after: state.revision }) as ClusterState;
 }
 
 /** Whether a log has never been recovered, so that it has lost no command. */
 export function isFirstLog(logId: string): boolean {
   return Number(logId.slice(0, DIGITS)) === 1;
+}
+
+/**
+ * What tells a cluster from others of its name: a hash of the name of its first log. The names of later logs end with
+ * that hash, so it outlasts recoveries and restores, and needs no field that earlier releases lack.
+ */
+export function clusterIdOf({ logId }: ClusterState): string {
+  return logId.split("/")[1] ?? asBuffer(hash128(0, utf8(logId))).toString("hex", 0, 8);
 }
 
 function logIdOf(rank: number, { atMs }: Attribution, founder: NodeId): string {

@@ -1,7 +1,9 @@
 /** The log on simulated clusters: founding, changes of the layout, voters, buckets and recovery. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ClusterLog } from "../../../src/core/cluster-log/cluster-log.js";
+import { clusterIdOf } from "../../../src/core/cluster-log/founding.js";
 import type { ProposalOutcome } from "../../../src/core/cluster-log/log-api.js";
 import type { ClusterState } from "../../../src/core/cluster-log/state.js";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
@@ -244,6 +246,7 @@ test("recovery is refused while a majority answers, and former voters join the n
   const cluster = founded();
   const recover = () => resultOf<ProposalOutcome>(cluster, (done) => clusterLogOf(cluster, "n3").recover("ada", done));
   assert.equal(recover().kind, "refused");
+  const clusterId = clusterIdOf(stateOf(cluster, "n1"));
   for (const id of ["n1", "n2"]) cluster.crash(id);
   assert.deepEqual(propose(cluster, "n3", { kind: "stage", wanted: undefined }), { kind: "no-majority" });
   assert.deepEqual(recover(), { kind: "done" });
@@ -251,6 +254,7 @@ test("recovery is refused while a majority answers, and former voters join the n
   cluster.startAll();
   settle(cluster);
   assert.deepEqual(kindsOf(stateOf(cluster, "n1")), ["found", "recover", "stage"]);
+  assert.equal(clusterIdOf(stateOf(cluster, "n1")), clusterId);
   assert.deepEqual(votersOf(cluster, "n1"), cluster.ids);
 });
 

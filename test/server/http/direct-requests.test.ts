@@ -176,6 +176,16 @@ test("a token that has expired, or that nobody knows, is refused and counted onc
   await edge.stop();
 });
 
+test("a connection that names another cluster is refused, also on the direct path and before its token", async () => {
+  for (const setup of [{}, { tokens: LINES }]) {
+    const edge = await startEdge(setup);
+    const framed = await connectWith(DIRECT_FRAMES, edge.server.port, { "Murmur-Cluster": "other" });
+    assert.equal((await framed.answerTo(framed.send("GET", ADA))).status, 417);
+    framed.socket.destroy();
+    await edge.stop();
+  }
+});
+
 test("direct requests count toward the limits, and give their places back however they end", async () => {
   const edge = await startEdge({ limits: { requestsPendingMax: 50 } });
   const framed = await connectWith(DIRECT_FRAMES, edge.server.port);

@@ -33,8 +33,12 @@ export class FramedRequest {
 }
 
 /** The headers of the request that opened a connection, which hold for all its requests that lack them. */
-export function sharedHeaders({ host, authorization }: IncomingHttpHeaders): IncomingHttpHeaders {
-  return { ...UNSET, host: host || undefined, authorization: authorization || undefined };
+export function sharedHeaders({
+  host,
+  authorization,
+  "murmur-cluster": cluster,
+}: IncomingHttpHeaders): IncomingHttpHeaders {
+  return { ...UNSET, host: host || undefined, authorization: authorization || undefined, "murmur-cluster": cluster };
 }
 
 /**
@@ -57,6 +61,7 @@ const UNSET: IncomingHttpHeaders = {
   "if-none-match": undefined,
   "idempotency-key": undefined,
   "murmur-began": undefined,
+  "murmur-cluster": undefined,
   "murmur-context": undefined,
   "murmur-delete": undefined,
   "murmur-late": undefined,

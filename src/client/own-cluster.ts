@@ -1,0 +1,233 @@
+/**
+ * Keeps a client with its own cluster. An address is no identity: ports are forwarded, and addresses are used again.
+ *
+ * Each request names the cluster, and a node of another one refuses it. An address that was learned, or that has refused,
+ * gets callers' requests only after it has answered as a member. The given addresses decide which cluster is meant.
+ */
+import { parsedAnswer } from "./cluster-call.js";
+import { type ClusterIdentity, identityIn, identityText, isSameCluster } from "./cluster-identity.js";
+import type { Endpoint } from "./connection/endpoint.js";
+import { badAnswer, type ErrorFacts, errorOf } from "./errors.js";
+import type { ClientLimits } from "./limits.js";
+import type { KnownNodes } from "./nodes.js";
+import { warnOnce } from "./option-checks.js";
+import { failureOf } from "./retry.js";
+import type { ClusterFacts } from "./ring-view.js";
+import type { ClientWorld } from "./world.js";
+
+/** What the checks of one address have shown. */
+class Findings {
+  wasMember = false;
+  /** The cluster of the last answer; undefined if the last check got none. */
+  identity: ClusterIdentity | undefined;
+  problem: ErrorFacts | undefined;
+  /** It has refused a request. If it is a member all the same, then it or its proxy refuses every `Expect`. */
+  hasRefused = false;
+  /** Nodes before release 0.6.0 know only that header. */
+  needsExpect = false;
+  underWay: Promise<boolean> | undefined;
+  checks = 0;
+  dueMs = 0;
+}
+
+export class OwnCluster {
+  /** Called when the client has left its cluster for another one. */
+  onSwitch: (() => void) | undefined;
+  private identity: ClusterIdentity | undefined;
+  private readonly findings = new WeakMap<Endpoint, Findings>();
+  private reviewing: Promise<void> | undefined;
+  private checkPath = "/v1/cluster";
+
+  constructor(
+    private readonly nodes: KnownNodes,
+    private readonly limits: ClientLimits,
+    private readonly world: ClientWorld,
+    private readonly pin: ClusterIdentity | undefined,
+  ) {
+    this.identity = pin;
+  }
+
+  get isKnown(): boolean {
+    return this.identity !== undefined;
+  }
+
+  headersFor(endpoint: Endpoint): readonly string[] {
+    const { identity } = this;
+    if (identity === undefined) return [];
+    const expect = this.findingsOf(endpoint).needsExpect ? ["Expect", `cluster=${identity.name}`] : [];
+    return ["Murmur-Cluster", identityText(identity), ...expect];
+  }
+
+  /** Takes what a node in use says of its cluster. Throws if that is another one, so that nothing is learned from it. */
+  accept(facts: ClusterFacts): void {
+    const found = identityIn(facts);
+    if (found === undefined) return;
+    this.identity ??= found;
+    this.adoptId(found);
+    if (!isSameCluster(this.identity, found)) {
+      for (const endpoint of this.nodes.nodes) void this.check(endpoint);
+      throw errorOf({ code: "unavailable", detail: this.mismatch("a node", found) });
+    }
+    // With the tag, the answers to checks leave the buckets out.
+    if (facts.bucketsTag !== undefined) this.checkPath = `/v1/cluster?known=${encodeURIComponent(facts.bucketsTag)}`;
+  }
+
+  onRefused(endpoint: Endpoint): void {
+    if (!this.isKnown) return;
+    endpoint.distrust();
+    this.findingsOf(endpoint).hasRefused = true;
+  }
+
+  /** Checks in the background the addresses that are in doubt, and whose turn has come. */
+  tick(nowMs: number): void {
+    if (!this.isKnown) return;
+    for (const endpoint of this.nodes.given) {
+      const { wasMember, dueMs } = this.findingsOf(endpoint);
+      if (nowMs < dueMs) continue;
+      if (!endpoint.isTrusted) void this.review();
+      else if (!wasMember || this.identity?.id === "") void this.check(endpoint);
+    }
+    this.checkUntrusted(nowMs);
+  }
+
+  checkUntrusted(dueByMs: number): void {
+    for (const endpoint of this.nodes.nodes) {
+      if (!endpoint.isTrusted && dueByMs >= this.findingsOf(endpoint).dueMs) void this.check(endpoint);
+    }
+  }
+
+  /** Checks all addresses in doubt at once. Resolves when a node may get requests, or else with the reason why none may. */
+  async findMember(): Promise<ErrorFacts | undefined> {
+    const hasMember = () => this.nodes.nodes.some(({ isTrusted }) => isTrusted);
+    const checks = [this.review(), ...this.nodes.nodes.map((endpoint) => this.check(endpoint))];
+    await isAnyTrue(checks.map((check) => check.then(hasMember)));
+    if (hasMember()) return undefined;
+
+    // A node that is away may come back as a member, so its problem counts before that of a stranger.
+    const problemsOf = (endpoints: readonly Endpoint[]) =>
+      endpoints.flatMap((each) => this.findingsOf(each).problem ?? []);
+    const ofGiven = problemsOf(this.nodes.given);
+    const [first] = [
+      ...ofGiven.filter(({ code }) => code !== "other-cluster"),
+      ...ofGiven,
+      ...problemsOf(this.nodes.nodes),
+    ];
+    return first ?? { code: "unavailable", detail: "no node has answered as a member of the cluster" };
+  }
+
+  /** Asks where the given addresses lead now, and follows them. */
+  review(): Promise<void> {
+    this.reviewing ??= this.followGiven().finally(() => {
+      this.reviewing = undefined;
+    });
+    return this.reviewing;
+  }
+
+  private async followGiven(): Promise<void> {
+    const { given, nodes } = this.nodes;
+    const hasMember = (endpoints: readonly Endpoint[]) => isAnyTrue(endpoints.map((each) => this.check(each)));
+    if (!this.isKnown || (await hasMember(given)) || this.pin !== undefined) return;
+
+    // An address that has always led elsewhere must not take the client away while its own nodes restart.
+    const former = given.filter((endpoint) => this.findingsOf(endpoint).wasMember);
+    const deciding = former.length > 0 ? former : given;
+    const moved = deciding.flatMap((endpoint) => this.findingsOf(endpoint).identity ?? []);
+    const next = moved.find(({ id }) => id) ?? moved[0];
+    if (next === undefined) return;
+    const isCertain = 2 * moved.length > deciding.length && !this.mayBeWiped(next);
+    if (!isCertain && (await hasMember(nodes.filter((endpoint) => !given.includes(endpoint))))) return;
+    if (this.nodes.isDestroyed) return;
+
+    const remedy = "; the client forgets the former cluster and follows, unless its option `cluster` pins one";
+    warnOnce(this.mismatch("what the option `nodes` names now", next), () => remedy);
+    this.identity = next;
+    this.checkPath = "/v1/cluster";
+    this.nodes.forget();
+    this.onSwitch?.();
+    await hasMember(this.nodes.given);
+  }
+
+  /** Whether the address answers as a member now. */
+  private check(endpoint: Endpoint): Promise<boolean> {
+    if (this.nodes.isDestroyed || !this.isKnown) return Promise.resolve(false);
+    const findings = this.findingsOf(endpoint);
+    findings.underWay ??= this.ask(endpoint, findings).then(() => {
+      const { probeMs, probeMsMax } = this.limits;
+      findings.underWay = undefined;
+      findings.dueMs = this.world.nowMs() + Math.min(probeMsMax, probeMs * 2 ** findings.checks++);
+      return this.judge(endpoint, findings);
+    });
+    return findings.underWay;
+  }
+
+  private async ask(endpoint: Endpoint, findings: Findings): Promise<void> {
+    try {
+      const outcome = await endpoint.askAnew(this.checkPath, this.limits.refreshTimeoutMs);
+      const isAnswered = outcome.kind === "answer" && outcome.status === 200;
+      findings.identity = isAnswered ? identityIn(parsedAnswer(outcome.body)) : undefined;
+      if (findings.identity !== undefined) findings.problem = undefined;
+      else if (isAnswered) findings.problem = badAnswer("the name of its cluster", endpoint.url, false);
+      else findings.problem = failureOf(outcome, false, endpoint.url);
+    } catch (cause) {
+      findings.identity = undefined;
+      findings.problem = { code: "bad-request", detail: "the function of the option `token` has thrown", cause };
+    }
+  }
+
+  private judge(endpoint: Endpoint, findings: Findings): boolean {
+    const { identity: found } = findings;
+    if (found === undefined || this.identity === undefined) return false;
+    const isGiven = this.nodes.given.includes(endpoint);
+    if (isGiven || endpoint.isTrusted) this.adoptId(found);
+
+    if (isSameCluster(this.identity, found)) {
+      const isOld = found.id === undefined;
+      Object.assign(findings, { wasMember: true, needsExpect: isOld && !findings.hasRefused });
+      if (found.id !== "") findings.checks = 0;
+      endpoint.isTrusted = true;
+      return true;
+    }
+
+    endpoint.distrust();
+    findings.hasRefused = false;
+    const isOther = found.name !== this.identity.name || Boolean(found.id && this.identity.id);
+    const detail = isOther ? this.mismatch(endpoint.url, found) : `${endpoint.url} is not known as a member yet`;
+    findings.problem = { code: isOther ? "other-cluster" : "unavailable", detail, node: endpoint.url };
+    if (isOther && isGiven && (this.pin !== undefined || !findings.wasMember))
+      warnOnce(detail, () => "; it gets no requests");
+    return false;
+  }
+
+  /** A cluster that was new, or of an earlier release, has told its id. Those that were trusted by name are asked again. */
+  private adoptId(found: ClusterIdentity): void {
+    if (
+      this.identity?.id ||
+      found.id === undefined ||
+      found.id === this.identity?.id ||
+      found.name !== this.identity?.name
+    )
+      return;
+    this.identity = found;
+    for (const endpoint of this.nodes.nodes) void this.check(endpoint);
+  }
+
+  /** A member with a new disk looks like a node of a new cluster, until its peers have reached it. */
+  private mayBeWiped({ name, id }: ClusterIdentity): boolean {
+    return id === "" && name === this.identity?.name;
+  }
+
+  private mismatch(subject: string, found: ClusterIdentity): string {
+    return `${subject} belongs to the cluster ${identityText(found)}, not to ${identityText(this.identity ?? found)}`;
+  }
+
+  private findingsOf(endpoint: Endpoint): Findings {
+    const findings = this.findings.get(endpoint) ?? new Findings();
+    this.findings.set(endpoint, findings);
+    return findings;
+  }
+}
+
+/** Resolves with the first `true`, so that a silent address delays nothing. */
+function isAnyTrue(answers: readonly Promise<boolean>[]): Promise<boolean> {
+  return Promise.any(answers.map(async (answer) => (await answer) || Promise.reject())).catch(() => false);
+}

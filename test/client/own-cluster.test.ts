@@ -1,0 +1,168 @@
+/** A client talks only to its own cluster. `ours` and `twin` are two real clusters of the same name. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { after, before, type TestContext, test } from "node:test";
+import { MurmurClient, type MurmurClientOptions } from "../../src/client/client.js";
+import type { ClusterFacts } from "../../src/client/ring-view.js";
+import { clusterFile, murmur, temporaryFolder } from "../cli/harness.js";
+import { eventually } from "../eventually.js";
+import { type OneNode, startOneNode } from "../one-node.js";
+import { LONG_MS } from "./fake-cluster.js";
+import { Gateway } from "./gateway.js";
+
+let ours: OneNode;
+let twin: OneNode;
+let other: OneNode;
+const idOf = async ({ url }: OneNode) => ((await (await fetch(`${url}/v1/cluster`)).json()) as ClusterFacts).clusterId;
+before(async () => {
+  [ours, twin, other] = await Promise.all([startOneNode(""), startOneNode(""), startOneNode("", "other")]);
+  for (const node of [ours, twin, other]) await eventually(() => idOf(node), Boolean);
+});
+after(() => Promise.all([ours, twin, other].map((node) => node.stop())));
+
+let writes = 0;
+
+function clientOf(context: TestContext, options: MurmurClientOptions) {
+  const db = new MurmurClient({ timeoutMs: LONG_MS, ...options });
+  context.after(() => db.close());
+  const { mock } = context.mock.method(process, "emitWarning", () => {});
+  /** Writes a new key, and tells which clusters have it. */
+  const write = async (): Promise<string> => {
+    const key = `k${writes++}`;
+    await db.bucket("orders").put(key, 1);
+    const found = await Promise.all([ours, twin, other].map((node) => node.db.bucket("orders").exists(key)));
+    return ["ours", "twin", "other"].filter((_, at) => found[at]).join();
+  };
+  return { db, write, warnings: () => mock.calls.map((call) => call.arguments[0]).join("\n") };
+}
+
+/** Lets the cluster name this address for its node. A node that `isOld` knows no id, and only the header `Expect`. */
+function naming(gateway: Gateway, url: string, isOld = false): void {
+  if (isOld) gateway.removedHeader = "murmur-cluster";
+  gateway.edit = (facts) => ({
+    ...facts,
+    clusterId: isOld ? undefined : facts.clusterId,
+    nodes: facts.nodes.map((node) => ({ ...node, http: Number(new URL(url).port) })),
+  });
+}
+
+const keyRequestsAt = ({ paths }: Gateway) => paths.filter((path) => path.includes("/keys/")).length;
+const OVER_HTTP = { framesAfter: 1e9 };
+
+test("a node serves requests that name its cluster or none, and refuses all others", async () => {
+  const names = ["", "test", `test/${await idOf(ours)}`, `test/${await idOf(twin)}`, "other", "test/"];
+  const put = (name: string) =>
+    fetch(`${ours.url}/v1/buckets/b/keys/k`, { method: "PUT", headers: { "Murmur-Cluster": name } });
+  assert.deepEqual(
+    (await Promise.all(names.map(put))).map(({ status }) => status),
+    [204, 204, 204, 417, 417, 417],
+  );
+});
+
+for (const isOld of [false, true]) {
+  test(`a learned address gets writes only while it leads to a member, by ${isOld ? "name" : "id"}`, async (context) => {
+    const stranger = isOld ? other : twin;
+    const [given, learned] = [await Gateway.start(context, ours.url), await Gateway.start(context, stranger.url)];
+    for (const gateway of [given, learned]) naming(gateway, learned.url, isOld);
+    const { write, warnings } = clientOf(context, { nodes: [given.url], limits: OVER_HTTP });
+    const writeUntil = (isDone: () => boolean) =>
+      eventually(async () => {
+        assert.equal(await write(), "ours");
+        return isDone();
+      });
+
+    await writeUntil(() => learned.paths.length > 1);
+    assert.equal(keyRequestsAt(learned), 0);
+    learned.target = ours.url;
+    await writeUntil(() => keyRequestsAt(learned) > 0);
+    learned.target = stranger.url;
+    learned.paths.length = 0;
+    await writeUntil(() => learned.paths.length > 1);
+    assert.equal(warnings(), "");
+  });
+}
+
+test("a learned address that never answers gets no call", async (context) => {
+  let heard = "";
+  const silent = createServer((socket) =>
+    socket
+      .on("error", () => {})
+      .on("data", (chunk) => {
+        heard += chunk;
+      }),
+  );
+  await once(silent.listen(0, "127.0.0.1"), "listening");
+  context.after(() => silent.close());
+  const given = await Gateway.start(context, ours.url);
+  naming(given, `http://127.0.0.1:${(silent.address() as AddressInfo).port}`);
+  const { db, write } = clientOf(context, { nodes: [given.url] });
+  await db.ready();
+  await eventually(() => heard !== "");
+  assert.equal(await write(), "ours");
+  assert.doesNotMatch(heard, /PUT/);
+});
+
+test("the client follows its given address with its subscriptions, although the former cluster lives on", async (context) => {
+  const given = await Gateway.start(context, ours.url);
+  const { db, write, warnings } = clientOf(context, { nodes: [given.url], limits: { refreshMs: 50, framesAfter: 0 } });
+  let gaps = 0;
+  await db.ready();
+  await db.subscribe("news", () => {}, { onGap: () => gaps++ });
+  assert.equal(await write(), "ours");
+
+  given.target = twin.url;
+  await eventually(write, (where) => where === "twin");
+  for (let count = 0; count < 10; count++) assert.equal(await write(), "twin");
+  assert.match(warnings(), /belongs to the cluster test\/\w+, not to test\/\w+; .* follows/);
+  await eventually(() => gaps > 0);
+  assert.equal((await twin.db.publish("news", "hello")).receivers, 1);
+});
+
+test("the call that meets a switch follows it, but not with a pinned cluster", async (context) => {
+  const given = await Gateway.start(context, ours.url);
+  const options = { nodes: [given.url], onlyGivenNodes: true, limits: OVER_HTTP };
+  const { db, write } = clientOf(context, options);
+  const pinned = new MurmurClient({ ...options, cluster: "test", timeoutMs: LONG_MS });
+  context.after(() => pinned.close());
+  await Promise.all([db.ready(), pinned.ready()]);
+
+  given.target = twin.url;
+  assert.equal(await write(), "twin");
+  await assert.rejects(pinned.bucket("b").put("k", 1), { code: "other-cluster", mayHaveApplied: false });
+  await assert.rejects(
+    pinned.subscribe("news", () => {}),
+    { code: "other-cluster" },
+  );
+  given.target = ours.url;
+  await pinned.bucket("b").put("k", 1);
+});
+
+test("a pinned client sends not even its first call to another cluster", async (context) => {
+  const given = await Gateway.start(context, twin.url);
+  const { db, write } = clientOf(context, { nodes: [given.url], cluster: `test/${await idOf(ours)}` });
+  await assert.rejects(write(), { code: "other-cluster" });
+  await assert.rejects(db.ready(), { code: "other-cluster" });
+  assert.equal(keyRequestsAt(given), 0);
+  assert.throws(() => new MurmurClient({ nodes: [given.url], cluster: "a b" }), /cluster takes the name/);
+});
+
+test("one of two given addresses does not take the client away", async (context) => {
+  const given = await Gateway.start(context, ours.url);
+  const { db, write } = clientOf(context, { nodes: [given.url, ours.url], limits: { refreshMs: 20 } });
+  await db.ready();
+  given.target = twin.url;
+  given.paths.length = 0;
+  await eventually(async () => {
+    assert.equal(await write(), "ours");
+    return given.paths.length > 3;
+  });
+});
+
+test("a command is refused by another cluster behind a proxy that removes Expect", async (context) => {
+  const { url } = await Gateway.start(context, other.url);
+  const file = clusterFile(temporaryFolder(), [Number(new URL(url).port)]);
+  const { stderr } = await murmur(["put", "users", "ada", "x", "--config", file]);
+  assert.match(stderr, /belongs to the cluster other, not to demo/);
+  assert.equal(await other.db.bucket("users").exists("ada"), false);
+});

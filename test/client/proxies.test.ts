@@ -1,0 +1,79 @@
+/** What proxies do to the client and the command. proxies.long.ts has the real ones. */
+import assert from "node:assert/strict";
+import type { ServerResponse } from "node:http";
+import { test } from "node:test";
+import { MurmurClient } from "../../src/client/client.js";
+import { clusterFile, FakeNode, murmur, temporaryFolder } from "../cli/harness.js";
+import { eventually } from "../eventually.js";
+import { startOneNode } from "../one-node.js";
+import { FakeCluster, LONG_MS } from "./fake-cluster.js";
+import { Gateway } from "./gateway.js";
+import { SimWorld } from "./sim-world.js";
+
+for (const [status, body] of [
+  [502, "<h1>Bad Gateway</h1>"],
+  [503, ""],
+  [504, '{"message":"timeout"}'],
+] as const) {
+  const asProxy = (_: unknown, response: ServerResponse) => Boolean(response.writeHead(status).end(body));
+
+  test(`a proxy's ${status} is a broken connection for the client`, async (context) => {
+    const cluster = await FakeCluster.start(2);
+    context.after(() => cluster.stop());
+    const dead = cluster.node("n1");
+    const bucketAt = async (nodes: string[]) => {
+      const db = new SimWorld().client({ nodes, onlyGivenNodes: true });
+      context.after(() => db.close());
+      await db.describeBucket("users");
+      return db.bucket("users");
+    };
+    dead.instead = asProxy;
+
+    const users = await bucketAt(cluster.urls);
+    for (let count = 0; count < 5; count++) await users.get("ada");
+    assert.equal(dead.asked.length, 1);
+    await (await bucketAt(cluster.urls)).put("ada", 1, { idempotencyKey: true });
+    const unknown = { code: `status-${status}`, status, mayHaveApplied: true };
+    await assert.rejects((await bucketAt(cluster.urls)).add("ada", 1), unknown);
+    assert.deepEqual(
+      cluster.nodes.map(({ asked }) => asked.length),
+      [3, 6],
+    );
+
+    const sole = await bucketAt([dead.url]);
+    await assert.rejects(sole.get("ada"), { ...unknown, mayHaveApplied: false });
+    dead.instead = () => false;
+    assert.equal((await sole.get("ada")).value, 1);
+  });
+
+  test(`a proxy's ${status} is a broken connection for the command`, async (context) => {
+    const [dead, live] = [await FakeNode.start(), await FakeNode.start()];
+    context.after(() => Promise.all([dead.stop(), live.stop()]));
+    dead.instead = asProxy;
+    const config = ["--config", clusterFile(temporaryFolder(), [dead.port, live.port])];
+
+    assert.equal((await murmur(["put", "users", "ada", "x", "--idempotency-key", "once", ...config])).code, 0);
+    const { stdout } = await murmur(["put", "users", "ada", "y", "--json", ...config]);
+    assert.deepEqual(JSON.parse(stdout), { code: "unreachable", status, mayHaveApplied: true });
+    assert.equal((await murmur(["get", "users", "ada", ...config])).stdout.trim(), "x");
+  });
+}
+
+test("frames pass a proxy that compares the whole header, also if it knows only the older protocol", async (context) => {
+  const node = await startOneNode("");
+  context.after(() => node.stop());
+  for (const [refused, expected] of [
+    ["", "murmur/2"],
+    ["murmur/2", "murmur/1"],
+  ] as const) {
+    const gateway = await Gateway.start(context, node.url);
+    gateway.refusedProtocol = refused;
+    const db = new MurmurClient({ nodes: [gateway.url], onlyGivenNodes: true, timeoutMs: LONG_MS });
+    await eventually(async () => {
+      const { length } = gateway.paths;
+      await db.bucket("users").get("ada");
+      return gateway.paths.length === length;
+    }).finally(() => db.close());
+    assert.equal(gateway.upgrades[0], expected);
+  }
+});
