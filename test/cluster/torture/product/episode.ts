@@ -87,7 +87,8 @@ const DAMAGING: readonly Fault[] = ["wipe", "old copy", "bit rot"];
 const RISKY: readonly Step["kind"][] = [...DAMAGING, "clock", "restore", "remove node"];
 /** A read that follows a write at once overtakes the write's messages to and from the laggard. */
 const LAG_MS = 40;
-const BURST_LAG_MS = 400;
+/** With much more, a busy machine lets the laggard seem dead. */
+const BURST_LAG_MS = 250;
 const FAULT_MS = { least: 1000, most: 3000 };
 /** After a step the workloads get this long to fill what it has emptied. */
 const BREATH_MS = 300;

@@ -42,6 +42,7 @@ export async function strayFile(operator: Operator): Promise<void> {
     member.ownFile = `${cluster.file}.${member.id}.yaml`;
     site.writeFile([{ ...bucket, settings: stray }], member.ownFile);
     await cluster.start(member.id);
+    await operator.workloads.tryWrite(bucket, member.id, "QUORUM", random.fork("write"));
 
     if (dropsMeanwhile) await orderDrop(operator);
     if (happens(random, SHARES.stall)) await stallAllBut(operator, member.id);
@@ -72,6 +73,6 @@ async function stallAllBut(operator: Operator, id: string): Promise<void> {
   operator.say(`all nodes but ${id} stall`);
   for (const other of others) other.pause();
   await sleep(STALL_MS);
-  await workloads.writeAlone(bucket, id, random);
+  await workloads.tryWrite(bucket, id, "ONE", random);
   for (const other of others) other.resume();
 }

@@ -62,7 +62,7 @@ const BURST_CALLERS: Readonly<Partial<Record<Workload, number>>> = {
   command: 2,
 };
 const BURST_TURNS = 3;
-const BURST_TIMEOUT_MS = 15_000;
+const BURST_TIMEOUT_MS = 6000;
 /** Registers have the most paths through a node. */
 const BURST_REGISTER_SHARE = 0.6;
 
@@ -176,13 +176,11 @@ export class Workloads {
     });
   }
 
-  /** Tries a write at ONE through a node whose peers stall. The workloads are mostly waiting for those. */
-  async writeAlone(bucket: Bucket, id: string, random: Random): Promise<void> {
+  /** Tries one write through this node, for a moment that the workloads would often miss. */
+  async tryWrite(bucket: Bucket, id: string, consistency: Level, random: Random): Promise<void> {
     const { shape = "register" } = traitsOf(kindOf(bucket.settings));
     const turn = { workload: "http", bucket, doors: this.site.doorsOf(id), random } as const;
-    await this.write(turn, shape, { ...this.placeOf(turn, shape, "0"), consistency: "ONE" }, false).catch(
-      ignoreFailure,
-    );
+    await this.write(turn, shape, { ...this.placeOf(turn, shape, "0"), consistency }, false).catch(ignoreFailure);
   }
 
   private async loop(workload: Workload): Promise<void> {
