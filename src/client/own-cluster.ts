@@ -139,7 +139,7 @@ export class OwnCluster {
     if (this.nodes.isDestroyed) return;
 
     const remedy = "; the client forgets the former cluster and follows, unless its option `cluster` pins one";
-    warnOnce(this.mismatch("what the option `nodes` names now", next), () => remedy);
+    warnOnce(this.mismatch("a given address now", next), () => remedy);
     this.identity = next;
     this.checkPath = "/v1/cluster";
     this.nodes.forget();

@@ -121,7 +121,7 @@ test("the client follows its given address with its subscriptions, although the 
 
 test("the call that meets a switch follows it, but not with a pinned cluster", async (context) => {
   const given = await Gateway.start(context, ours.url);
-  const options = { nodes: [given.url], onlyGivenNodes: true, limits: OVER_HTTP };
+  const options = { nodes: [given.url], onlyGivenNodes: true, limits: { ...OVER_HTTP, attemptsMax: 1 } };
   const { db, write } = clientOf(context, options);
   const pinned = new MurmurClient({ ...options, cluster: "test", timeoutMs: LONG_MS });
   context.after(() => pinned.close());
