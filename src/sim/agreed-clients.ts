@@ -5,7 +5,8 @@
 
 import type { NodeId } from "../core/ports.js";
 import { isPageRow } from "../core/replica/page-rows.js";
-import { ALL_ROWS, keyOfRow, sortOfRow } from "../core/replica/rows.js";
+import { ALL_ROWS, bucketOfRow, keyOfRow, sortOfRow } from "../core/replica/rows.js";
+import { publicNameOf } from "../core/ring/generations.js";
 import { pick } from "../util/seeded-random.js";
 import { APPEND_PROBES, Appends } from "./agreed/appends.js";
 import { LEDGER_PROBES } from "./agreed/ledger.js";
@@ -76,7 +77,8 @@ export class AgreedClients {
     // No read of a key comes to its pages of ids.
     for (const node of cluster.members) {
       for (const row of cluster.disk(node).keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX).filter(isPageRow)) {
-        const page = { ...requestFor("", deadlineMs), key: keyOfRow(row), sort: sortOfRow(row) };
+        const bucket = publicNameOf(bucketOfRow(row));
+        const page = { ...requestFor("", deadlineMs), bucket, key: keyOfRow(row), sort: sortOfRow(row) };
         if (cluster.runs(node)) cluster.member(node).read({ ...page, level: "ONE" }, () => {});
       }
     }
