@@ -477,3 +477,18 @@ test("a name means the generation of the backup's time, although dropped rows ar
   assert.equal(await backups.values("users", "--at", before), "a=old");
   assert.equal(await backups.values("bank"), "a=old");
 });
+
+test("an empty bucket has the type of its line at the time of the backup, not that of its first line", async () => {
+  const backups = new Backups();
+  const file = backedUpFile(configOf({}));
+  const ledger = { name: "ledger", settings: { ...file.defaults, type: "siblings" }, keys: ["type"] };
+  const state = after(MIRRORED, {
+    kind: "drop-bucket",
+    name: "ledger",
+    isAgreed: true,
+    placement: 0,
+    isDeclared: true,
+  });
+  backups.add(state, { n1: [], n2: [] }, { file: { ...file, buckets: [ledger] } });
+  assert.match((await backups.run("ledger")).stderr, /bucket create ledger --type siblings/);
+});

@@ -108,7 +108,7 @@ class BackupSource implements ExportSource {
     this.bucket =
       bucketInBackup(
         name,
-        coverage.state,
+        coverage,
         parts.flatMap(({ buckets }) => buckets),
       ) ?? this.refuseName();
     this.type = this.bucket.lattice.name;
@@ -174,7 +174,7 @@ class BackupSource implements ExportSource {
     const { coverage } = this;
     const buckets = new Map([...(coverage.state?.buckets ?? [])].map(([name, { settings }]) => [name, settings]));
     const name = catalogOf(buckets);
-    const catalog = name === undefined ? undefined : bucketInBackup(name, coverage.state, []);
+    const catalog = name === undefined ? undefined : bucketInBackup(name, coverage, []);
     if (catalog === undefined) return undefined;
     const { placement, storedName, lattice } = catalog;
     const key = utf8(CATALOG_KEY);

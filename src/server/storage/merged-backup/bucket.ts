@@ -2,9 +2,10 @@
  * What a bucket's name meant at the time of a backup. Neither today's cluster nor its file is asked, because the name may
  * have another meaning there.
  */
-import type { ClusterState } from "../../../core/cluster-log/state.js";
+
 import type { BucketConfig } from "../../../core/config/cluster.js";
 import type { AnyLattice } from "../../../core/crdt/registry.js";
+import { isMade } from "../../../core/node/bucket-definitions.js";
 import {
   kindOfStoredType,
   latticeOfStoredType,
@@ -13,6 +14,7 @@ import {
 } from "../../../core/replica/stored-buckets.js";
 import { storedNameOf } from "../../../core/ring/generations.js";
 import { BackupError } from "../backup-folder.js";
+import type { Coverage } from "./coverage.js";
 
 export interface BackedUpBucket {
   /** The name in the addresses of its rows. */
@@ -31,9 +33,10 @@ export interface BackedUpBucket {
  */
 export function bucketInBackup(
   name: string,
-  state: ClusterState | undefined,
+  backup: Pick<Coverage, "state" | "file">,
   noted: readonly StoredBucket[],
 ): BackedUpBucket | undefined {
+  const { state, file } = backup;
   const storedName = storedNameOf(state?.topology.drops, name);
   const note = noted.find(({ bucket }) => bucket === storedName);
   if (note !== undefined)
@@ -46,10 +49,13 @@ export function bucketInBackup(
     };
   const declared = state?.buckets.get(name);
   const ofTable = [...(state?.buckets ?? [])].find(([, { settings }]) => settings.dynamodb?.table === name);
-  if (declared === undefined && ofTable !== undefined) return bucketInBackup(ofTable[0], state, noted);
+  if (declared === undefined && ofTable !== undefined) return bucketInBackup(ofTable[0], backup, noted);
   const logged = declared ?? state?.buckets.get("");
   if (logged === undefined) return undefined;
-  const { placement, settings } = logged;
+  // Of a declared bucket the log has only the first line, which may have changed after a drop.
+  const line = isMade(declared) ? undefined : file?.buckets.find((each) => each.name === name);
+  const { settings } = line ?? logged;
+  const { placement } = logged;
   const lattice = latticeOf(storedTypeOf(settings));
   return { storedName, placement, lattice, kind: settings, isKnown: declared !== undefined };
 }

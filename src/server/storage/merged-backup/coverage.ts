@@ -36,6 +36,11 @@ export class Coverage {
   private readonly topology: Topology;
   private readonly copies: readonly OpenPart[];
 
+  /** What the newest manifest has noted of the cluster file. Backups of earlier releases have nothing. */
+  get file(): OpenPart["file"] {
+    return this.members.toSorted((a, b) => b.timeMs - a.timeMs).find((part) => part.file !== undefined)?.file;
+  }
+
   constructor(private readonly all: readonly OpenPart[]) {
     const parts = all.map(({ part }) => part);
     const state = newestPart(parts)?.record.state;

@@ -36,9 +36,8 @@ export function settingsInBackup(
   { storedName, placement, kind }: BackedUpBucket,
   coverage: Coverage,
 ): BackedUpSettings {
-  const { state, layout, members } = coverage;
+  const { state, layout, file } = coverage;
   const name = publicNameOf(storedName);
-  const file = members.toSorted((a, b) => b.timeMs - a.timeMs).find((part) => part.file !== undefined)?.file;
   const logged = state?.buckets.get(name);
   const inFile = file?.buckets.find((each) => each.name === name);
   const ofDefaults = file?.defaults ?? state?.buckets.get("")?.settings;
