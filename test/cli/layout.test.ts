@@ -70,7 +70,7 @@ class InstantLog implements ClusterLogApi {
       address: undefined,
       position: positionOf(this.state),
       voters: this.voters,
-      facts: JSON.stringify(facts),
+      facts: JSON.stringify({ buckets: [], ...facts }),
     });
     done(new Map([...this.stores].map(([id, facts]) => [id, reportOf(id, facts)])));
   };
@@ -291,6 +291,8 @@ test("a bucket is created once, and what contradicts it or its keys is told", as
   assert.match(await run("bucket create users --ttl 1h"), /^0 /);
   assert.match(await run("bucket create users --writes agreed"), /^1 .*without `writes: agreed`, and `writes` never/);
   assert.deepEqual([...log.state.buckets.keys()], ["", "orders", "users"]);
+  log.stores.set("n3", { buckets: undefined });
+  assert.match(await run("bucket create other --type counter"), /^4 .*n3 may have keys of other/);
 });
 
 test("a cluster file that is refused leaves the staged plan as it was", async (context) => {
