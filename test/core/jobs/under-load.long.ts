@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { JOB_NAMES, type JobName } from "../../../src/core/jobs/job.js";
 import type { Clock } from "../../../src/core/ports.js";
 import { ALL_ROWS, ownKey, SPACE, sortOfRow } from "../../../src/core/replica/rows.js";
+import { shelfWrite } from "../../../src/core/replica/shelf-records.js";
 import { utf8 } from "../../../src/util/bytes.js";
 import { topologiesOfChange } from "../../sim/topologies.js";
 import { BUCKET, IndexedCluster, putOf } from "../indexed-cluster.js";
@@ -58,6 +59,14 @@ test("every job completes a pass on an overloaded node", () => {
       cluster.put(`${key}${n}`, 1, { bucket: "locks", expiresAtMs: Math.floor(cluster.clock.wallMs()) + 10_000 });
     cluster.put(key, 1, { bucket: "row of register", sort: utf8("cell"), level: "ALL" });
   }
+  const storage = cluster.storage("n1");
+  const rows = storage.scan(ALL_ROWS.from, ALL_ROWS.to, 100);
+  storage.commit(
+    rows.map(({ key, value }) => shelfWrite(key, "unknown", value)),
+    () => {},
+  );
+  storage.release();
+  cluster.run(10);
   cluster.crash("n1");
   cluster.losePower("n1", 0);
   cluster.disk("n1").damage(Uint8Array.of(SPACE.directory));
