@@ -10,6 +10,9 @@ import { Sender } from "./sender.js";
 /** With more partitions, each of these requests keeps the nodes busy for seconds, and together they take minutes. */
 const MANY_PARTITIONS = 4096;
 const TAKES_EACH_PARTITION = /^\/v1\/(layout|feeds|indexes)\b/;
+/** With rarer heartbeats, each of these requests waits for minutes until the cluster log has a leader. */
+const RARE_HEARTBEAT_MS = 10_000;
+const WAITS_FOR_LEADER = /^\/v1\/((layout|feeds|indexes|settings|generations|log)\/|buckets(\/\{bucket\})?$)/;
 
 const nodes = new Nodes(JSON.parse(process.argv[2] as string) as Settings);
 
@@ -18,6 +21,7 @@ async function askAll(index: number): Promise<void> {
   // A flush waits for the node that is stopped.
   const asked = operations()
     .filter(({ path }) => !path.includes("64/") && !path.endsWith("/flush"))
+    .filter(({ path }) => nodes.config.limits.pingIntervalMs <= RARE_HEARTBEAT_MS || !WAITS_FOR_LEADER.test(path))
     .filter(({ path }) => nodes.config.partitions <= MANY_PARTITIONS || !TAKES_EACH_PARTITION.test(path));
   const timeout = { in: "query", name: "timeout", text: "500ms" } as const;
   for (const operation of asked) {
