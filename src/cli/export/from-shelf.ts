@@ -26,7 +26,7 @@ export async function shelfSource(bucket: string, options: ClusterOptions): Prom
   }));
   if (silentOf(answers).length > 0) {
     sayFailures(answers);
-    throw failure("each node has its own shelf: start all nodes, or name those to be read with --node");
+    throw failure("each node has its own shelf: start all nodes, or read a single one with --node");
   }
   const reached = answers.flatMap(({ status }) => status ?? []);
   const types = new Set<string>();
