@@ -6,8 +6,8 @@
  * core/replica/stored-buckets.ts are the queue, so a restart or a restored disk takes the work up again.
  */
 
-import { DIGEST_BYTES } from "../../util/hash.js";
 import { each } from "../../util/each.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
 import { blocked, busy, done, idle, type Job, type JobStep, UNTIL_REPAIRED, UNTIL_WRITABLE } from "../jobs/job.js";
 import type { JobRun } from "../jobs/runner.js";
 import type { Read, Row } from "../ports.js";
