@@ -84,7 +84,7 @@ async function runSamples(samples) {
     // `command` has tried the real npx, which takes as long to start as what it runs.
     mkdirSync("shims", { recursive: true });
     writeFileSync("shims/npx", '#!/bin/sh\nexec "$@"\n', { mode: 0o755 });
-    for (const sample of samples) runSample(sample);
+    for (const sample of samples) await runSample(sample);
   } finally {
     up.kill("SIGINT");
     await ended;
@@ -106,11 +106,15 @@ async function createAgreedBuckets() {
 }
 
 /** Code by Node, commands by a shell that finds the package's own. */
-function runSample(sample) {
+async function runSample(sample) {
   const [command, ...words] = sample.endsWith(".sh") ? ["sh", "-e", sample] : [process.execPath, sample];
   const PATH = `${process.cwd()}/shims:${process.cwd()}/node_modules/.bin:${process.env.PATH}`;
   const env = { ...process.env, PATH, MURMUR_CONFIG: "node_modules/murmurdb/cluster.yaml" };
-  execFileSync(command, words, { env, stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(command, words, { env, stdio: ["ignore", "pipe", "inherit"] });
+  // A server runs until it is told to stop, and must then end by itself.
+  child.stdout.setEncoding("utf8").on("data", (text) => text === "listening\n" && child.kill("SIGTERM"));
+  const [code, signal] = await once(child, "close");
+  assert.equal(signal ?? code, 0, sample);
 }
 
 const samples = process.argv.slice(2).filter((name) => name !== "smoke.mjs");
