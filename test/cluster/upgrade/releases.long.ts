@@ -168,7 +168,8 @@ for (const release of RELEASES) {
         for (const program of programs) await program.check();
         await single.round();
         await assertOldOnesNamed(node, nodes, release);
-        if (node.id === "n1") await assertLastingValues(cluster.file, node, nodes[2] as TestNode);
+        if (node.id === "n1" && !release.hasTtlNone)
+          await assertLastingValues(cluster.file, node, nodes[2] as TestNode);
         if (release.hasTransactions) await assertTransactions(nodes, `after ${node.id}`);
         else if (release.hasAgreement && node.id === "n2") await assertNoTransactions(nodes);
         await Promise.all(nodes.map(assertAllUnderstood));

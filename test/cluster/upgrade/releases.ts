@@ -18,6 +18,8 @@ export interface Release {
   readonly hasLog: boolean;
   /** Whether it has transactions, feeds and indexes, and starts no thread from the files of another release. */
   readonly hasTransactions: boolean;
+  /** Whether a write can ask for `ttl: none`. */
+  readonly hasTtlNone?: true;
 }
 
 /** Each release gets a line here. */
@@ -27,7 +29,7 @@ export const RELEASES: readonly Release[] = [
   { commit: "c0f2a781", hasAgreement: true, hasLog: true, hasTransactions: false },
   { commit: "3466d746", hasAgreement: true, hasLog: true, hasTransactions: true },
   { commit: "0c7edef3", hasAgreement: true, hasLog: true, hasTransactions: true },
-  { commit: "7ec91094", hasAgreement: true, hasLog: true, hasTransactions: true },
+  { commit: "7ec91094", hasAgreement: true, hasLog: true, hasTransactions: true, hasTtlNone: true },
 ];
 
 /** These folders have files with the same names as those that tests look for. */
