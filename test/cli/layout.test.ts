@@ -230,6 +230,8 @@ test("edits that make no sense are refused, and stage nothing", async (context) 
 test("a leaver that has died is given up by a second remove", async (context) => {
   const { log, run, json } = await start(context);
   await run("layout replace n3 n4");
+  for (const again of ["replace n3 n4", "remove n3"])
+    assert.match(await run(`layout ${again}`), /^1 .*n3 is staged to leave already/);
   await run("layout commit");
   for (const deadline = new Deadline(); log.enter({ kind: "next", aboveUs: 0 }); deadline.check());
   log.stores.delete("n3");

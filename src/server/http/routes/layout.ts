@@ -2,6 +2,7 @@
  * Changes of the layout. Edits are staged in the cluster log; the plan shows what they would move; a commit begins it.
  */
 
+import { isDeepStrictEqual } from "node:util";
 import { COUNT_SCHEMA } from "../../../api/json-schemas.js";
 import { badRequest, Problem, quoted } from "../../../api/problem.js";
 import { LAYOUT, type LayoutReport, MEMBERS, PLAN } from "../../../api/reports/layout-reports.js";
@@ -215,6 +216,13 @@ function staging(view: ClusterView, edits: readonly (LayoutEdit | Problem)[]): C
   if (refusal !== undefined || edits.length === 0) return refusal;
   // Edits on top of a change that is cancelled later would bring it back.
   if (topology.new !== undefined) return conflict(UNDER_WAY);
+
+  // An operator repeats a removal whose response was lost, and must not be advised to remove another node.
+  const leaving = topology.old.members.filter(({ id }) => staged?.members.every((member) => member.id !== id));
+  const repeated = leaving.find(({ id }) => edits.some((edit) => isDeepStrictEqual(edit, removal(id))));
+  if (repeated !== undefined)
+    return conflict(`${repeated.id} is staged to leave already: \`murmur layout plan\` shows the plan`);
+
   const wanted = applyLayoutEdits(staged ?? topology.old, edits as LayoutEdit[]);
   if ("refusal" in wanted) return conflict(wanted.refusal).about({ existing: wanted.isMember && "member" });
   return differencesOf(topology.old, wanted).length > 0 ? { kind: "stage", wanted } : staged && UNSTAGE;
