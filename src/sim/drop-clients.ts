@@ -10,7 +10,7 @@ import { EMPTY_CONTEXT, highestTimeUs } from "../core/crdt/causal-context.js";
 import type { View } from "../core/crdt/lattice.js";
 import type { NodeId } from "../core/ports.js";
 import { ALL_ROWS, bucketOfRow } from "../core/replica/rows.js";
-import { isDropped } from "../core/ring/generations.js";
+import { isDropped, publicNameOf } from "../core/ring/generations.js";
 import { utf8 } from "../util/bytes.js";
 import { happens, pick } from "../util/seeded-random.js";
 import { DEADLINE_MS, putOf, requestFor, textIn } from "./agreed/load.js";
@@ -70,7 +70,11 @@ export class DropClients {
       const left = [...(topology.drops?.closed.keys() ?? []), ...rows.map(bucketOfRow)].find((each) =>
         isDropped(topology, each),
       );
-      if (left !== undefined) return `${node} still has the dropped bucket ${left}`;
+      if (left === undefined) continue;
+      // A flipped key may spell a name that no bucket has had. Only the scrubber finds that row, and its turn is days away.
+      const isMisspelt = !DROP_BUCKETS.some((name) => name === publicNameOf(left));
+      if (isMisspelt) cluster.member(node).repair({ isCheck: false, bucket: undefined });
+      return `${node} still has the dropped bucket ${left}`;
     }
     if (cluster.topology.drops !== undefined) checks.count("dropPurged");
     for (const key of this.transactions === 0 ? [] : KEYS) {

@@ -36,6 +36,7 @@ import {
   tokenOfRow,
 } from "../replica/rows.js";
 import { readSlice, type Slice, type SliceSize } from "../replica/slice.js";
+import { isForgotten } from "../ring/generations.js";
 import type { SyncParts } from "./blocks.js";
 
 type ScrubParts = Pick<
@@ -339,7 +340,9 @@ export class Scrub implements Job {
     }
     if (found === undefined || !equalBytes(found, value)) return this.onDisorder();
     if (isSoundRecord(key, value)) return;
-    if (isPossibleRow(this.parts.ring, key)) this.onDamagedRow(key);
+    // A flipped name may look like that of a dropped generation. No repair takes such a row, and no purge finds it.
+    const { ring } = this.parts;
+    if (isPossibleRow(ring, key) && !isForgotten(ring.topology, bucketOfRow(key))) this.onDamagedRow(key);
     else this.onStray(key);
   }
 

@@ -466,3 +466,25 @@ test("rows of the type that a bucket had before its creation are shelved, and la
   for (const node of scene.ids) assert.equal(scene.member(node).shelf.counts().get(TRIAL), 20);
   assert.equal(whyDiverged(scene), undefined);
 });
+
+test("the scrubber removes a record whose damaged key spells a generation that looks dropped", () => {
+  const scene = new Scene();
+  scene.drop();
+  scene.create();
+  scene.fill(1, { level: "ALL" });
+  const storage = scene.storage("n1");
+  const row = scene.stored("n1")[0] as Uint8Array;
+  const flipped = Buffer.from(Buffer.from(row).toString("latin1").replace(TRIAL, "tqial"), "latin1");
+  storage.commit(
+    [
+      { key: flipped, value: storage.durable(row) },
+      { key: row, value: undefined },
+    ],
+    () => {},
+  );
+  storage.release();
+  scene.run(100);
+  scene.member("n1").repair({ isCheck: false, bucket: undefined });
+  scene.run(10_000);
+  assert.deepEqual(scene.stored("n1").map(bucketOfRow), [bucketOfRow(row)]);
+});
