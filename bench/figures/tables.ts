@@ -1,5 +1,6 @@
 /** The tables of docs/speed.md and of the README, made from the results. */
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
+import { counted } from "../../src/cli/output/terminal.js";
 import { THIS_BUILD } from "../release/builds.js";
 import { type Cell, numberText, type Row } from "../shared/report.js";
 import type { Spread } from "../shared/spread.js";
@@ -30,6 +31,11 @@ const LOADS: Readonly<Record<string, string>> = {
 };
 /** The words for the setups of the bench `release`, with which the names of its rows begin. */
 const SETUPS = { os: "`durability: os`", tokens: "the same, with tokens", synced: "default durability" };
+const HEADLINE_LOADS = {
+  "read-quorum/16": "concurrent reads",
+  "write-quorum/16": "concurrent writes",
+  "write-quorum/1": "one write at a time",
+};
 const PERCENTILES = ["p50 ms", "p99 ms", "p99.9 ms"];
 const TAIL_HEADS = [...PERCENTILES, "p99.9, least", "p99.9, most", "additional reads, %"];
 /** The bench `tail` has these rows for each fault, in this order. */
@@ -45,7 +51,7 @@ type Block = (results: Results) => string;
 
 /** By page: what makes the texts that stand between `<!-- NAME -->` and `<!-- end -->`, by name. */
 export const BLOCKS: Readonly<Record<string, Readonly<Record<string, Block>>>> = {
-  "README.md": { tail: ({ tail }) => headlineTail(tail), size: ({ size }) => headlineSize(size) },
+  "README.md": { tail: ({ tail }) => headlineTail(tail), peers: ({ peers }) => headlinePeers(peers) },
   "docs/speed.md": {
     machine: ({ tail }) => machineText(tail),
     tail: ({ tail }) => tailTable(tail) + methodOf(tail),
@@ -140,11 +146,21 @@ function sideBySide(rows: readonly Cell[][]): string {
   return tableOf(["", OURS, CASSANDRA, "ahead"], rows);
 }
 
-function headlineSize(size: Saved): string {
-  const rates = ratesOf(size, CASSANDRA).map(({ load, ours, theirs, ratio }) => {
-    return [load.replace(/^\w+/, "$& per second"), ours, theirs, leaderOf(ratio, CASSANDRA)];
+/** The README has a figure only where one store is ahead in every round. */
+export function headlinePeers({ rows }: Saved): string {
+  const clauses = Object.entries(HEADLINE_LOADS).map(([name, load]) => {
+    const ratio = rows.find(({ row }) => row === name)?.[`of ${CASSANDRA}`];
+    if (typeof ratio !== "object") throw new Unfit(`peers: ${name} has no ratio to ${CASSANDRA}`);
+    if (ratio.least <= 1 && ratio.most >= 1) return `about the same for ${load}`;
+    return `${ratio.most < 1 ? "only " : ""}${roughly(ratio.median)} times Cassandra's for ${load}`;
   });
-  return sideBySide([...rates, ...footprintOf(size)]);
+  const setting = "[Beside Cassandra](docs/speed.md#beside-cassandra), at `QUORUM` and without fsync";
+  return `${setting}, MurmurDB's throughput is ${new Intl.ListFormat("en").format(clauses)}.\n`;
+}
+
+/** Two digits are as many as repeated runs agree on. */
+function roughly(cell: Cell): string {
+  return Number(typeof cell === "object" ? cell.median : cell).toLocaleString("en-US", { maximumSignificantDigits: 2 });
 }
 
 function tailCells(row: Row, index: number): Cell[] {
@@ -157,9 +173,15 @@ function tailTable({ rows }: Saved): string {
   return tableOf(["fault", "reads", ...TAIL_HEADS], cells);
 }
 
-function headlineTail({ rows, measured }: Saved): string {
-  const cells = rows.filter(({ fault }) => fault === FAULT_TEXTS.stall).map(tailCells);
-  return tableOf([`[on ${measured.cores} cores](docs/speed.md)`, ...TAIL_HEADS], cells);
+export function headlineTail({ rows, measured }: Saved): string {
+  const [unhedged, hedged] = rows.filter(({ fault }) => fault === FAULT_TEXTS.stall);
+  if (unhedged === undefined || hedged === undefined) throw new Unfit("tail: no run with a stalled node counts");
+  const [withoutMs, withMs] = [unhedged, hedged].map((row) => roughly(row["p99.9 ms"]));
+  return (
+    `While ${FAULT_TEXTS.stall}, the slowest read in a thousand takes **${withoutMs} ms** without hedging ` +
+    `and **${withMs} ms** with it, for ${roughly(hedged["extra reads %"])} % more reads ` +
+    `([measured on ${counted(measured.cores, "core")}](docs/speed.md#the-tail)).\n`
+  );
 }
 
 function stallTable(peers: Saved): string {
