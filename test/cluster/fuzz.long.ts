@@ -1,4 +1,4 @@
-/** A small part of what `npm run fuzz` sends; see CONTRIBUTING.md. */
+/** A small part of what `npm run fuzz` sends; see docs/internals/testing.md. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "../seed.js";

@@ -1,4 +1,4 @@
-/** Fixed episodes of the whole product; see CONTRIBUTING.md. */
+/** Fixed episodes of the whole product; see docs/internals/testing.md. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { COVERAGE } from "./torture/product/coverage.js";

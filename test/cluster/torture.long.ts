@@ -1,4 +1,4 @@
-/** A minute of every kind of fault on real processes; see CONTRIBUTING.md. */
+/** A minute of every kind of fault on real processes; see docs/internals/testing.md. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEED } from "../seed.js";

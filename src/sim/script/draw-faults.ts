@@ -1,7 +1,7 @@
 /**
  * Draws the faults of a run: which kinds a seed enables, and when each one happens.
  *
- * CONTRIBUTING.md, "To add a fault", says how to add a kind.
+ * docs/internals/architecture.md#to-add-something says how to add a kind.
  */
 import { below, between, fraction, happens, pick, type Random, shuffled } from "../../util/seeded-random.js";
 import { CALM, type NetworkConditions } from "../transport.js";

@@ -1,5 +1,6 @@
 /**
- * `npm run torture -- product`: episodes from a seed on, or the replay or shrinking of a script. See CONTRIBUTING.md.
+ * `npm run torture -- product`: episodes from a seed on, or the replay or shrinking of a script.
+ * See docs/internals/testing.md.
  */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
