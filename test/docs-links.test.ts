@@ -8,15 +8,10 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { parseAllDocuments } from "yaml";
-import { namesBelow } from "./names-below.js";
+import { manualPages, namesBelow } from "./names-below.js";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
-const PAGES = [
-  "README.md",
-  "CONTRIBUTING.md",
-  "CHANGELOG.md",
-  ...namesBelow(join(root, "docs")).flatMap((name) => (name.endsWith(".md") ? `docs/${name}` : [])),
-];
+const PAGES = ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", ...manualPages().map((name) => `docs/${name}`)];
 const textOf = (page: string) => readFileSync(join(root, page), "utf8");
 const FILES = ["src", "test", "bench"].flatMap((folder) =>
   namesBelow(join(root, folder)).map((name) => `${folder}/${name}`),

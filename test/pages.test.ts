@@ -6,7 +6,7 @@ import * as client from "../src/client/client.js";
 import { parseClusterFile } from "../src/server/cluster-file/cluster-file.js";
 import { clusterShape } from "../src/server/cluster-file/schema.js";
 import { METRICS, type Metric } from "../src/server/system/metrics.js";
-import { namesBelow } from "./names-below.js";
+import { manualPages, namesBelow } from "./names-below.js";
 import { pageText, ROOT, renewed, TABLES } from "./pages.js";
 import { settings } from "./reference/settings.js";
 
@@ -19,10 +19,10 @@ for (const page of Object.keys(TABLES)) {
 
 test("docs/README.md leads to every page", () => {
   const index = pageText("docs/README.md");
-  const pages = namesBelow(new URL("docs/", ROOT)).filter(
-    (name) => name.endsWith(".md") && name !== "README.md" && !pageText(`docs/${name}`).startsWith("# Moved\n"),
+  const pages = manualPages().filter(
+    (name) => name !== "README.md" && !pageText(`docs/${name}`).startsWith("# Moved\n"),
   );
-  const missing = pages.filter((name) => !index.includes(`](${name}) |`));
+  const missing = pages.filter((name) => !index.includes(`](${name})`));
   assert.deepEqual(missing, []);
 });
 

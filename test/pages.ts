@@ -8,7 +8,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { withBlock } from "../bench/shared/page-blocks.js";
 import { LIMITS } from "../src/core/config/limits.js";
 import { METRIC_GROUPS } from "../src/server/system/metrics.js";
-import { namesBelow } from "./names-below.js";
+import { manualPages } from "./names-below.js";
 import { clientLimitsTable, clientReference } from "./reference/client.js";
 import { commandTables } from "./reference/commands.js";
 import { errorsTable, routesTable } from "./reference/http.js";
@@ -46,9 +46,7 @@ export function pageText(page: string): string {
 const SIZES = ["keyBytesMax", "valueBytesMax", "batchItemsMax", "batchBytesMax", "listKeysMax", "rangeItemsMax"];
 
 function limitsTable(): string {
-  const pages = namesBelow(new URL("docs/", ROOT)).filter(
-    (name) => name.endsWith(".md") && !/^(reference\/)?(limits|client)/.test(name),
-  );
+  const pages = manualPages().filter((name) => !/^(reference\/)?(limits|client)/.test(name));
   const texts = [...pages.map((name) => `docs/${name}`), "monitoring/alerts.yml"].map(pageText);
   const words = new Set([...SIZES, ...texts.join(" ").split(/\W+/)]);
   const rows = Object.entries(LIMITS)

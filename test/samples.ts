@@ -3,9 +3,10 @@
  *
  * `node dist/test/samples.js FOLDER [PAGE]` writes each sample to a file with its name.
  */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { manualPages } from "./names-below.js";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const SAMPLE = /^<!-- sample: (\S+) -->\n```\w*\n(.*?)^```$/gms;
@@ -21,16 +22,13 @@ export const OF_PEERS = join("docs", "documents.md");
 const OF_SCRIPTS = join("docs", "redis.md");
 /** Their programs build on each other, in a cluster of their own: walkthroughs.long.ts runs them. */
 export const WALKTHROUGHS = [join("docs", "tutorial.md"), join("docs", "data-modelling.md")];
-const PAGES = [
-  "README.md",
-  ...readdirSync(join(ROOT, "docs"), { recursive: true, encoding: "utf8" }).map((name) => join("docs", name)),
-];
+const PAGES = ["README.md", ...manualPages().map((name) => join("docs", name))];
 const OF_SAMPLES = PAGES.filter((page) => ![OF_PEERS, OF_SCRIPTS, ...WALKTHROUGHS].includes(page));
 
 /** The samples by name. Throws if code that imports the package is not marked as a sample. */
 export function samples(pages = OF_SAMPLES): Map<string, string> {
   const found = new Map<string, string>();
-  for (const page of pages.filter((name) => name.endsWith(".md"))) {
+  for (const page of pages) {
     const text = readFileSync(join(ROOT, page), "utf8");
     for (const [, name, code] of text.matchAll(SAMPLE)) {
       // Several pages may have the same sample, if it is identical.

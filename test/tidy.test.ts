@@ -125,6 +125,7 @@ test("the lockfile was made on Node 20, and names no registry", () => {
   const lock = JSON.parse(textOf("package-lock.json"));
   assert.match(lock.packages["node_modules/better-sqlite3"].version, /^12\./);
   assert.doesNotMatch(textOf("package-lock.json"), /"resolved"/);
+  assert.doesNotMatch(textOf("docs/.vitepress/package-lock.json"), /"resolved"/);
 });
 
 test("ignored files are not imported, and committed files are small", (context) => {
