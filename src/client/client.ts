@@ -77,6 +77,7 @@ import { SchemaBucket } from "./schema.js";
 import { ClientSession } from "./sessions/session.js";
 import type { Session, SessionOptions, SessionTokens, WritesSession } from "./sessions/types.js";
 import type { Admission, ClientParts, Closable } from "./shared.js";
+import { ContendedKeys } from "./transactions/contended-keys.js";
 import { transact } from "./transactions/requests.js";
 import { runTransaction } from "./transactions/transaction.js";
 import type {
@@ -297,6 +298,7 @@ export class MurmurClient {
       drain: new Drain(),
       locks: new Locks(world),
       callQueue: new CallQueue(),
+      contendedKeys: new ContendedKeys(),
       watches: new Watches(),
       feedAdmission: { ...this.admission(() => this.isClosed), retries: new TokenBucket(limits.retryTokensMax) },
       lockAdmission: this.admission(() => this.isDisconnected),

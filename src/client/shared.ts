@@ -20,6 +20,7 @@ import type { CallBounds } from "./operation.js";
 import type { ClientStats, Consistency } from "./options.js";
 import type { PlainGets } from "./plain-gets.js";
 import type { RingLearner } from "./ring-learner.js";
+import type { ContendedKeys } from "./transactions/contended-keys.js";
 import type { ClientWorld } from "./world.js";
 
 /** A call under way that ends when the client is closed. */
@@ -71,6 +72,7 @@ export interface ClientParts extends Admission {
   readonly isBegun?: boolean;
   readonly locks: Locks;
   readonly callQueue: CallQueue;
+  readonly contendedKeys: ContendedKeys;
   readonly watches: Watches;
   /** Feeds and watches wait and retry without end, so they use up neither the places nor the retries of other calls. */
   readonly feedAdmission: Admission & Pick<ClientParts, "retries">;

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { MurmurClient, type TransactItems, type Transaction } from "../../src/client/client.js";
+import { PendingRequest, Pool } from "../../src/client/connection/pool.js";
+import { ContendedKeys } from "../../src/client/transactions/contended-keys.js";
+import { UNDER_WAY_MAX } from "../../src/util/request-frames.js";
 import { murmur } from "../cli/harness.js";
 import { eventually } from "../eventually.js";
 import { type OneNode, startOneNode } from "../one-node.js";
@@ -53,6 +56,19 @@ describe("transactions on a node", () => {
     assert.deepEqual((await signUp("eve", "e@")).failed, [{ bucket, key: "team" }]);
     assert.deepEqual(await valuesOf("ada", "a@", "eve", "e@"), ["a@", "ada", undefined, undefined]);
     assert.equal((await db.transact({ writes: [] })).ok, true);
+  });
+
+  test("small transactions go in frames, but leave room there for other requests", async (context) => {
+    const { mock } = context.mock.method(Pool.prototype, "sendBulk");
+    const framedAmong = async (calls: number, keys: number) => {
+      const keysOf = (call: number) => Array.from({ length: keys }, (_, index) => `framed-${call}-${index}`);
+      mock.resetCalls();
+      await Promise.all(Array.from({ length: calls }, (_, call) => setAll(1, ...keysOf(call))));
+      return mock.calls.filter(({ result }) => !(result instanceof PendingRequest)).length;
+    };
+    await eventually(async () => (await framedAmong(1, 2)) > 0);
+    assert.equal(await framedAmong(1, 33), 0);
+    assert.ok((await framedAmong(UNDER_WAY_MAX, 1)) < UNDER_WAY_MAX);
   });
 
   test("transactions and updates of one key take turns, so each function runs about twice", async () => {
@@ -302,4 +318,44 @@ describe("transactions whose answers are lost", () => {
     };
     assert.deepEqual(await db.transact({ writes }), { ok: true, versions: ["v"], failed: [] });
   });
+});
+
+for (const [datacenter, keeper, next] of [
+  [undefined, "n3", "n2"],
+  ["near", "n2", "n1"],
+] as const) {
+  test(`only contended keys go to the keeper of the queue, within the datacenter ${datacenter}`, async (context) => {
+    const cluster = await FakeCluster.start(3);
+    cluster.clockMs = 1_000_000;
+    cluster.preference = ["n3", "n2", "n1"];
+    cluster.datacenterOf = (id) => (id === "n3" ? "far" : "near");
+    const db = new MurmurClient({ nodes: cluster.urls, timeoutMs: LONG_MS, ...(datacenter && { datacenter }) });
+    context.after(() => db.close().then(() => cluster.stop()));
+    for (const node of cluster.nodes) {
+      node.instead = (_, response) => {
+        if (cluster.asked.length > 1) return reply(response, 200, { results: [{ status: 204, context: node.id }] });
+        response.setHeader("Murmur-Turn", "now");
+        return problem(response, 412, "precondition-failed", { failed: [] });
+      };
+    }
+    const coordinatorsOf = async (key: string) => {
+      const results = await Promise.all([1, 2, 3].map((value) => db.transact({ writes: [{ bucket, key, value }] })));
+      return [...new Set(results.flatMap(({ versions }) => versions))];
+    };
+
+    await db.transaction((tx) => tx.put(bucket, "contended", 1));
+    assert.deepEqual(await coordinatorsOf("contended"), [keeper]);
+    assert.ok((await coordinatorsOf("quiet")).length > 1);
+    await cluster.node(keeper).stop();
+    assert.deepEqual(await coordinatorsOf("contended"), [next]);
+  });
+}
+
+test("a key counts as contended for ten seconds, and among the last thousand", () => {
+  const contended = new ContendedKeys();
+  const keys = Array.from({ length: 1001 }, (_, index) => ({ bucket, key: `k${index}` }));
+  contended.add(keys, 0);
+  assert.equal(contended.hasAny(keys.slice(0, 1), 0), false);
+  assert.equal(contended.hasAny(keys, 9999), true);
+  assert.equal(contended.hasAny(keys, 10_000), false);
 });

@@ -29,6 +29,10 @@ export interface SentItems {
 const CHECK_FIELDS = ["bucket", "key", "sort", "version", "ifVersion", "ifAbsent", "ifExists"];
 const WRITE_FIELDS = [...CHECK_FIELDS, "value", "delete", "contentType", "ttl", "expiresAt", "fence"];
 
+export function nameOf({ bucket, key, sort }: TransactionKey): string {
+  return JSON.stringify([bucket, key, sort]);
+}
+
 export function encodeItems(items: TransactItems): SentItems {
   checkFields("the transaction", items, ["writes", "checks"]);
   const { writes = [], checks = [] } = items;

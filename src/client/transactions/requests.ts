@@ -4,9 +4,11 @@
 
 import type { ItemAnswer, TransactionAnswer, TransactionRefusalAnswer } from "../../api/answers.js";
 import { utf8 } from "../../util/bytes.js";
+import { UNDER_WAY_MAX } from "../../util/request-frames.js";
 import { withFields } from "../../util/with-fields.js";
 import { withPathNote } from "../addresses.js";
 import { checkFields, idempotencyKeyOf } from "../arguments.js";
+import { SMALL_BATCH_ITEMS_MAX } from "../batch.js";
 import { learnNow, parsedAnswer, writeRefusalOfOldNode } from "../cluster-call.js";
 import { clockMsOf } from "../cluster-clock.js";
 import { badRequest, MurmurError, promised, UnavailableError } from "../errors.js";
@@ -75,6 +77,8 @@ const US_PER_MS = 1000;
 const HARMLESS_MS = 200;
 /** A commit goes to no second node within this time: two attempts want the same locks, and make a slow one slower. */
 const ALONE_MS = 2000;
+/** Transactions may wait for seconds, so they leave half of a connection's frames to the requests for single keys. */
+const FRAMED_CALLS_MAX = UNDER_WAY_MAX / 2;
 
 export async function readTogether(
   shared: ClientParts,
@@ -151,6 +155,7 @@ async function beginningNow(shared: ClientParts, bounds: CallBounds): Promise<Be
 
 function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<Answer> {
   const { body, headers, isWrite, resultCount, beginning } = sent;
+  const keys = "reads" in body ? body.reads : [...body.writes, ...body.checks];
   return promised((resolve, reject) => {
     const onFailed = (reason: unknown) => {
       if (reason instanceof MurmurError && reason.mayHaveApplied) beginning?.fix();
@@ -163,7 +168,8 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
       const bytes = utf8(`${head},"timeoutMs":${timeoutMs},"firstAttempt":${sent.attempts === 1}}`);
       const ofBody = ["Content-Type", "application/json", "Content-Length", String(bytes.length)];
       const all = [...headers, ...(beginning?.header ?? []), ...ofBody];
-      return { method: "POST", path: "/v1/transaction", headers: all, body: bytes };
+      const isSmall = keys.length <= SMALL_BATCH_ITEMS_MAX && shared.underWay.size <= FRAMED_CALLS_MAX;
+      return { method: "POST", path: "/v1/transaction", headers: all, body: bytes, isSmall };
     };
     const take: Call["take"] = (answered, { url: node }, mayHaveApplied) => {
       const { status, body: bytes } = answered;
@@ -179,6 +185,8 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
         beginning?.renew(shared.world.nowMs());
       }
       const isUnmet = answer.code === "precondition-failed" && Array.isArray(answer.failed);
+      if (isUnmet && "writes" in body && answered.headers["murmur-turn"] !== undefined)
+        shared.contendedKeys.add(body.writes, shared.world.nowMs());
       if (isUnmet && isWrite && sent.attempts > 1 && answer.remembered !== true) {
         const detail = "the first attempt was refused, but a later one may have committed";
         return { code: "timeout", detail, mayHaveApplied: true, retryAfterMs: undefined, node };
@@ -187,8 +195,14 @@ function send(shared: ClientParts, sent: Request, bounds: CallBounds): Promise<A
       if (isResult) resolve(answer);
       return writeRefusalOfOldNode(answered, node) ?? isResult;
     };
-    const what = { kind: "bulk", isWrite, owners: [], mayHedge: false, isIdempotent: true, clock: undefined } as const;
+
+    const owners = shared.contendedKeys.hasAny(keys, shared.world.nowMs()) ? shared.knownNodes.keepersOf(keys) : [];
+    const what = { kind: "bulk", isWrite, owners, mayHedge: false, isIdempotent: true, clock: undefined } as const;
     const waitsUntilMs = isWrite ? shared.world.nowMs() + ALONE_MS : undefined;
-    begin(shared, withFields(what, { waitsUntilMs, request, take, onFailed }), bounds);
+    begin(
+      shared,
+      withFields(what, { beginsAtOwner: owners.length > 0, waitsUntilMs, request, take, onFailed }),
+      bounds,
+    );
   });
 }

@@ -42,8 +42,11 @@ function waitOnce(shared: ClientParts, wait: Wait, bounds: CallBounds, turn: Cal
     };
     // The queue of a put is at the first owner of its key.
     const single = wait.onlyWait === "put" ? wait.writes[0] : undefined;
-    const owners = single === undefined ? [] : shared.knownNodes.ownersOf(single.bucket, single.key);
-    const what = { ...BULK_CALL, owners, beginsAtOwner: single !== undefined, isWrite: false, isIdempotent: true };
+    const owners =
+      single === undefined
+        ? shared.knownNodes.keepersOf([...wait.writes, ...wait.checks])
+        : shared.knownNodes.ownersOf(single.bucket, single.key);
+    const what = { ...BULK_CALL, owners, beginsAtOwner: owners.length > 0, isWrite: false, isIdempotent: true };
     const waitsUntilMs = shared.world.nowMs() + HELD_MS;
     begin(shared, turn.named({ ...what, waitsUntilMs, request, take, onFailed }), bounds);
   });

@@ -17,7 +17,7 @@ import type { ClientParts } from "../shared.js";
 import { traceTransaction } from "../tracing/channels.js";
 import { expiryOf, siblingOf } from "../values.js";
 import { atMost } from "../waiting.js";
-import { checkedKey, checkedKeys, encodeWrite, type SentCheck, type SentWrite } from "./items.js";
+import { checkedKey, checkedKeys, encodeWrite, nameOf, type SentCheck, type SentWrite } from "./items.js";
 import { commit, readTogether, type Stored } from "./requests.js";
 import { forgottenAwait, guardedRead, guardedReads, spoiledRead } from "./slips.js";
 import { stayQueued } from "./stay-queued.js";
@@ -310,10 +310,6 @@ class Run implements Transaction {
       "this transaction has ended; use tx only until its function returns, and await each helper that takes it",
     );
   }
-}
-
-function nameOf({ bucket, key, sort }: TransactionKey): string {
-  return JSON.stringify([bucket, key, sort]);
 }
 
 /** The last write of a key counts, but the fence of an earlier one still guards it, and its expiry is the one to keep. */
