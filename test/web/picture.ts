@@ -1,5 +1,5 @@
 /**
- * `npm run picture` takes the README's picture of the dashboard anew, in light and dark. It needs Chromium, and two
+ * `npm run picture` takes the manual's picture of the dashboard again, in light and dark. It needs Chromium, and two
  * minutes: five real nodes get requests, and one of them is killed on the way.
  */
 import { fileURLToPath } from "node:url";
