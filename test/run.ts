@@ -21,7 +21,7 @@ import { GC_FLAGS, JIT_FLAGS, NO_GC_THREADS } from "./v8-flags.js";
  * slow cores.
  */
 const SHORT_MINUTES_MAX = 15;
-const LONG_FILE_MINUTES_MAX = 20;
+const LONG_FILE_MINUTES_MAX = 8;
 const LONG_MINUTES_MAX = 70;
 const MS_PER_MINUTE = 60_000;
 /** A failed test with its error, in the Test Anything Protocol. */

@@ -7,10 +7,10 @@ import { encodeRecord, encodeRow, orderedToken } from "../../src/core/replica/ro
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import { utf8 } from "../../src/util/bytes.js";
 import { tokenOf } from "../../src/util/hash.js";
-import { storeOf } from "../bulk/large-stores.js";
-import { fillFolder } from "../data/filled-stores.js";
 import { type Keep, temporaryFolder } from "../shared/closing.js";
 import { benchCluster } from "../shared/cluster.js";
+import { storeOf } from "../shared/large-stores.js";
+import { fillFolder } from "./fill-folder.js";
 
 export const BUCKET = "rows";
 export const VALUE = "v".repeat(100);

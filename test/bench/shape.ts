@@ -3,14 +3,23 @@
  * the one shape that table and picture are made of. No timing.
  */
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { BENCHES } from "../../bench/benches.js";
 import { type Cell, chartText, circumstances, type Result, type Table, tableText } from "../../bench/shared/report.js";
 
 const OPTIONS = { quick: true, tiny: true } as const;
 export const MEASURED = circumstances(OPTIONS);
 
-/** These start several clusters, one after the other, and so take longest. */
-export const IN_PARTS: readonly string[] = ["big-keys", "indexes", "feed"];
+/** The benches are dealt out to so many files, so that each file stays far below its time limit. */
+const SHARDS = 3;
+/** run.long.ts runs this bench, with a profile. */
+export const REDIS = "redis";
+
+/** Declares a test for each bench of a shard. Shards count from 1. */
+export function testBenches(shard: number): void {
+  const names = [...BENCHES.keys()].filter((name, index) => index % SHARDS === shard - 1 && name !== REDIS);
+  for (const name of names) test(`bench ${name}`, () => assertRuns(name));
+}
 
 /** Runs a bench tiny and looks at what it says. */
 export async function assertRuns(name: string): Promise<void> {

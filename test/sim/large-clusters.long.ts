@@ -1,20 +1,4 @@
-/**
- * Simulated clusters of 50 to 100 nodes, of which every second one changes its layout. Each takes many seconds, so two
- * run unless MURMUR_LARGE_SEEDS asks for more.
- */
-import assert from "node:assert/strict";
-import { test } from "node:test";
-import { drawScript } from "../../src/sim/script/draw.js";
-import { LAYOUT_SEEDS_FROM } from "../../src/sim/script/draw-layouts.js";
-import { simulate } from "../../src/sim/simulation.js";
+/** Large simulated clusters whose layout stays as it is. */
+import { testLargeClusters } from "./large-clusters.js";
 
-const SEEDS = Number(process.env.MURMUR_LARGE_SEEDS ?? 2);
-
-for (let count = 1; count <= SEEDS; count++) {
-  const seed = count % 2 === 0 ? LAYOUT_SEEDS_FROM + count : count;
-  const nodes = count % 10 === 9 ? 100 : 50;
-  test(`seed ${seed} passes with ${nodes} nodes`, () => {
-    const { ok, failure } = simulate(drawScript(seed, { nodes, partitions: 64 }));
-    assert.ok(ok, failure);
-  });
-}
+testLargeClusters({ changesLayout: false });

@@ -16,15 +16,7 @@ import { Metronome, SCHEDULE_STREAM, sharedNowMs } from "./metronome.js";
 import { Requests } from "./mix.js";
 import { type LoadPlan, type Schedule, type Side, scheduleOf, TURN_MS, type Turn } from "./plan.js";
 import type { LoadProgress, LoadReport } from "./report.js";
-import {
-  type ClientHedges,
-  type LoadRequest,
-  NEVER_SENT,
-  NO_ROOM,
-  NO_VALUE,
-  type OnEnded,
-  type Sender,
-} from "./sender.js";
+import { type ClientHedges, type LoadRequest, NEVER_SENT, NO_VALUE, type OnEnded, type Sender } from "./sender.js";
 import { Tally } from "./tally.js";
 
 const ONLY_SIDE: Side = { kind: "cluster" };
@@ -114,8 +106,8 @@ export class Generator {
 
   /** Sends all requests that are due. */
   private sendDue(): void {
-    const { underWayMax, failsBeyondMax = false, arrivals, lastingMs } = this.plan;
-    while (!this.isOver && (failsBeyondMax || this.underWay < underWayMax)) {
+    const { underWayMax, arrivals, lastingMs } = this.plan;
+    while (!this.isOver && this.underWay < underWayMax) {
       const nowMs = this.elapsedMs;
       this.dueMs ??= this.schedule.next(nowMs);
       if (this.dueMs === undefined) this.endSchedule(arrivals.kind === "each" ? nowMs : lastingMs);
@@ -128,7 +120,7 @@ export class Generator {
   private send(dueMs: number, nowMs: number): void {
     this.dueMs = undefined;
     this.endTurnsBefore(dueMs);
-    const { underWayMax, failsBeyondMax = false, timeoutMs } = this.plan;
+    const { timeoutMs } = this.plan;
     const { round, side: index } = this.turn;
     const side = this.sides[index] as RunningSide;
     const tally = round === undefined ? this.warmUp : side.tally;
@@ -146,8 +138,6 @@ export class Generator {
       if (errorCode === undefined || errorCode === NO_VALUE) this.answered++;
       else this.failed++;
     };
-    const isFull = this.underWay >= underWayMax || (failsBeyondMax && side.sender.hasRoom?.(request.target) === false);
-    if (isFull) return record(NO_ROOM);
     const restMs = dueMs + timeoutMs - nowMs;
     tally.waits.record(nowMs - dueMs);
     if (restMs <= 0) return record(NEVER_SENT);

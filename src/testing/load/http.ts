@@ -141,15 +141,9 @@ class Connection {
   private hadAnswered = false;
   private code = "ECONNRESET";
 
-  /** `onOpened` is called once, also if the connection fails. */
-  constructor({ host, port, tls }: Target, onOpened: () => void) {
+  constructor({ host, port, tls }: Target) {
     this.socket = tls === undefined ? connect({ host, port }) : connectTls({ host, port, ...tls });
     this.socket.setNoDelay(true);
-    const opened = () => {
-      this.socket.off("connect", opened).off("close", opened);
-      onOpened();
-    };
-    this.socket.on("connect", opened).on("close", opened);
     this.socket.on("data", (piece) => this.onPiece(piece));
     this.socket.on("error", (error: NodeJS.ErrnoException) => {
       this.code = error.code ?? "network";
@@ -210,12 +204,7 @@ interface Target {
   /** The header lines of all requests. */
   readonly headers: string;
   readonly idle: Connection[];
-  /** How many connections are being opened. */
-  opening: number;
 }
-
-/** Opening a connection takes longer than a request. If too many were opened at once, all of them would be late. */
-const OPENING_MAX = 32;
 
 export class LoadHttpClient implements Sender {
   readonly hedges = NO_HEDGES;
@@ -227,13 +216,12 @@ export class LoadHttpClient implements Sender {
   private readonly readQuery: string;
   private readonly writeQuery: string;
 
-  constructor({ urls, ca, token, bucket, readLevel, writeLevel, deadlineMs }: LoadPlan, hedge: string | undefined) {
-    const timeout = deadlineMs === undefined ? undefined : `${deadlineMs}ms`;
+  constructor({ urls, ca, token, bucket, readLevel, writeLevel }: LoadPlan, hedge: string | undefined) {
     this.bucket = bucket;
     this.path = `/v1/buckets/${bucket}/keys`;
-    this.reading = { r: readLevel, hedge, timeoutMs: deadlineMs };
-    this.readQuery = queryOf({ r: readLevel, hedge, timeout });
-    this.writeQuery = queryOf({ w: writeLevel, timeout });
+    this.reading = { r: readLevel, hedge };
+    this.readQuery = queryOf({ r: readLevel, hedge });
+    this.writeQuery = queryOf({ w: writeLevel });
     const authorization = token === undefined ? "" : `Authorization: Bearer ${token}\r\n`;
     this.targets = urls.map((url) => {
       const { protocol, hostname, port, host } = new URL(url);
@@ -244,15 +232,8 @@ export class LoadHttpClient implements Sender {
         tls,
         headers: `Host: ${host}\r\n${authorization}`,
         idle: [],
-        opening: 0,
       };
     });
-  }
-
-  /** Whether a connection to this node is idle or may be opened now. */
-  hasRoom(target: number): boolean {
-    const { idle, opening } = this.targets[target] as Target;
-    return idle.length > 0 || opening < OPENING_MAX;
   }
 
   ask(request: LoadRequest, restMs: number, ended: OnEnded): void {
@@ -267,7 +248,7 @@ export class LoadHttpClient implements Sender {
       ended(errorCode, replicas);
     };
     const send = (httpRequest: HttpRequest) => {
-      connection = idleConnection(target) ?? open(target);
+      connection = idleConnection(target) ?? new Connection(target);
       const used = connection;
       used.ask(httpRequest, {
         answered: (answer) => {
@@ -322,11 +303,6 @@ function withBody(methodAndPath: string, headers: string, body: Buffer): HttpReq
 function idleConnection({ idle }: Target): Connection | undefined {
   for (let last = idle.pop(); last !== undefined; last = idle.pop()) if (last.isOpen) return last;
   return undefined;
-}
-
-function open(target: Target): Connection {
-  target.opening++;
-  return new Connection(target, () => target.opening--);
 }
 
 function queryOf(parameters: Readonly<Record<string, string | undefined>>): string {

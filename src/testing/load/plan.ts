@@ -76,8 +76,6 @@ export interface LoadPlan extends Mix {
   readonly writeLevel?: string | undefined;
   /** Whether gets and puts are calls of sessions, if `via` is `client`. */
   readonly inSessions?: boolean | undefined;
-  /** How long a node may wait for the replicas, if `via` is `http`. Undefined stands for the node's default. */
-  readonly deadlineMs?: number;
   /** What is measured. The default is the cluster, with the bucket's hedging policy. */
   readonly sides?: readonly Side[];
   /** One turn for each second of `lastingMs`. By default all requests go to the first side, and count. */
@@ -89,11 +87,6 @@ export interface LoadPlan extends Mix {
   readonly timeoutMs: number;
   /** The most requests under way at the same time. Above it, a request that is due waits, and its wait counts. */
   readonly underWayMax: number;
-  /**
-   * Whether a request above `underWayMax` fails at once instead of waiting. This is right for independent clients: if
-   * more requests are due than can be sent, a queue would make all of them late.
-   */
-  readonly failsBeyondMax?: boolean;
   readonly seed: number | string;
 }
 

@@ -27,8 +27,6 @@ export const NO_VALUE = "no-value";
 export const NO_ANSWER = "no-answer";
 /** Too many requests were under way until its time was over. */
 export const NEVER_SENT = "never-sent";
-/** Too many requests were under way when it was due, and the plan does not let it wait (`failsBeyondMax`). */
-export const NO_ROOM = "no-room";
 
 /** Requests that got no answer. Their durations count as latencies, because a client would have waited so long. */
 export const SILENT: ReadonlySet<string> = new Set([NO_ANSWER, NEVER_SENT, "timeout"]);
@@ -52,8 +50,6 @@ export interface Sender {
   readonly hedges: ClientHedges;
   /** Resolves when the sender is ready to send. */
   open?(): Promise<void>;
-  /** Whether a request to this node can leave now. */
-  hasRoom?(target: number): boolean;
   /** Sends a request. `ended` is called exactly once, later. `restMs`: what is left of the plan's timeout. */
   ask(request: LoadRequest, restMs: number, ended: OnEnded): void;
   close(): void;

@@ -1,4 +1,4 @@
-/** Extremes that the sweep of requests.long.ts does not draw reach no assertion either. */
+/** Extremes that sweep.ts does not draw reach no assertion either. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NO_BYTES, utf8 } from "../../../src/util/bytes.js";

@@ -16,6 +16,8 @@ const PAIRS_SHARE = 0.3;
 /** How often a value goes to a bucket that has accepted its parameter before. Many are for one kind of bucket only. */
 const FITTING_SHARE = 0.7;
 const AT_ONCE = 16;
+/** The extremes are dealt out to so many files, so that each file stays far below its time limit. */
+const SHARDS = 3;
 /** These statuses ask a client to try again. Nodes shed load for a moment after heavy requests, on a busy machine. */
 const TRY_AGAIN = [503, 504];
 
@@ -45,7 +47,8 @@ function isTaken(status: Status): boolean {
   return status !== undefined && (status < 400 || status === 404);
 }
 
-export async function sweep(context: TestContext, sender: Sender): Promise<void> {
+/** Shards count from 1. */
+export async function sweep(context: TestContext, sender: Sender, shard: number): Promise<void> {
   const random = new SeededRandom(SEED);
   const underWay = new Set<string>();
   const faults: string[] = [];
@@ -68,7 +71,7 @@ export async function sweep(context: TestContext, sender: Sender): Promise<void>
     return status;
   };
 
-  for (const operation of operations()) await sweepOne(operation, random, send);
+  for (const operation of operations()) await sweepOne(operation, shard, random, send);
   assert.deepEqual(faults, [], `seed ${SEED}`);
   assert.ok(accepted > sent / 5, `only ${accepted} of ${sent} requests got past the checks`);
   context.diagnostic(`${sent} requests, ${accepted} got past the checks`);
@@ -76,7 +79,7 @@ export async function sweep(context: TestContext, sender: Sender): Promise<void>
 
 type Send = (operation: Operation, bucket: string, inputs: readonly Input[]) => Promise<Status>;
 
-async function sweepOne(operation: Operation, random: SeededRandom, send: Send): Promise<void> {
+async function sweepOne(operation: Operation, shard: number, random: SeededRandom, send: Send): Promise<void> {
   const all = bucketsOf(operation);
   // A route without buckets is swept whatever it answers, so it needs no second try.
   const isFinal = (status: Status) => all.length === 1 || !TRY_AGAIN.includes(status ?? 0);
@@ -88,7 +91,7 @@ async function sweepOne(operation: Operation, random: SeededRandom, send: Send):
   // These differ from their twins only in the path or in the answer.
   const isTwin = operation.method === "HEAD" || operation.path.includes("64/");
   const cases = first.flatMap((input, index) => (isTwin && input.in !== "path" ? [] : index));
-  const left = shuffled(random, cases);
+  const left = shuffled(random, cases).filter((index) => index % SHARDS === shard - 1);
   const taken: { readonly bucket: string; readonly input: Input }[] = [];
   const fitting = new Map<string, string[]>();
   const work = async () => {

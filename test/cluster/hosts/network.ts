@@ -4,7 +4,6 @@
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
-import { LINE_ENDS, type LineQuality, LongLine } from "./long-line.js";
 
 const NET = "10.77.0";
 
@@ -43,35 +42,6 @@ export class HostNetwork {
     this.onSwitch("link", "set", `to-${host}`, "up");
   }
 
-  /**
-   * Moves hosts to a switch of their own, behind a long line, as in another town. To be called once.
-   *
-   * Between towns there are routers, so nobody waits a second because the line lost a question for a hardware address.
-   */
-  async moveAway(hosts: readonly string[], quality: LineQuality): Promise<LongLine> {
-    this.onSwitch("link", "add", "br1", "type", "bridge");
-    this.onSwitch("link", "set", "br1", "up");
-    const [near, far] = LINE_ENDS;
-    for (const end of LINE_ENDS) this.onSwitch("tuntap", "add", end, "mode", "tap");
-    this.onSwitch("link", "set", near, "master", "br0", "up");
-    this.onSwitch("link", "set", far, "master", "br1", "up");
-    for (const host of hosts) this.onSwitch("link", "set", `to-${host}`, "master", "br1");
-    for (const host of this.addresses.keys()) this.introduce(host);
-    return LongLine.open((argv) => this.spawn("switch", argv, { stdio: ["pipe", "ignore", "ignore"] }), quality);
-  }
-
-  /** Cuts the long line, or mends it. */
-  setLine(state: "cut" | "whole"): void {
-    this.onSwitch("link", "set", LINE_ENDS[0], ...(state === "cut" ? ["nomaster"] : ["master", "br0"]));
-  }
-
-  /** Bytes that have come to the long line, in both directions. */
-  get lineBytes(): number {
-    const argv = ["-n", this.namespace("switch"), "-s", "-j", "link", "show", LINE_ENDS[0]];
-    const [{ stats64 }] = JSON.parse(execFileSync("ip", argv, { encoding: "utf8" }));
-    return stats64.rx.bytes + stats64.tx.bytes;
-  }
-
   /** Gives a host another address, as a restarted pod gets one. The names follow. */
   move(host: string, address: string): void {
     this.ip("-n", this.namespace(host), "addr", "flush", "dev", "eth0");
@@ -83,17 +53,6 @@ export class HostNetwork {
     for (const name of [...this.addresses.keys(), "switch"]) {
       this.ip("netns", "del", this.namespace(name));
       rmSync(this.folder(name), { recursive: true, force: true });
-    }
-  }
-
-  /** Tells all others the hardware address of a host. */
-  private introduce(host: string): void {
-    const [command, args] = this.on(host, ["cat", "/sys/class/net/eth0/address"]);
-    const hardware = execFileSync(command, args, { encoding: "utf8" }).trim();
-    for (const other of this.addresses.keys()) {
-      if (other === host) continue;
-      const neighbour = [this.addresses.get(host) as string, "lladdr", hardware, "dev", "eth0", "nud", "permanent"];
-      this.ip("-n", this.namespace(other), "neigh", "replace", ...neighbour);
     }
   }
 

@@ -1,9 +1,9 @@
 /** What a peer remembers of the incarnations of a store, and answers to an earlier one. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Flock } from "../../../bench/membership/simulated-members.js";
 import { encodeTable, NO_SUSPECTERS } from "../../../src/core/membership/member-table.js";
 import { FORMER_BOUND_US, FORMER_INCARNATIONS_MAX } from "../../../src/core/membership/peer-incarnations.js";
+import { Flock } from "./simulated-members.js";
 
 type Ping = (actor: bigint, boundUs: number, version: number) => number;
 

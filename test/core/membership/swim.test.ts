@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Flock, type FlockOptions } from "../../../bench/membership/simulated-members.js";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { encodeTable, type MemberStatus } from "../../../src/core/membership/member-table.js";
 import { NO_BYTES } from "../../../src/util/bytes.js";
 import { SLOW } from "../../slow.js";
+import { Flock, type FlockOptions } from "./simulated-members.js";
 
 function flockOf(options: Partial<FlockOptions> = {}): Flock {
   const flock = new Flock({ nodes: 5, seed: "swim", ...options });

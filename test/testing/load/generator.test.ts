@@ -14,10 +14,9 @@ import type { LoadPlan } from "../../../src/testing/load/plan.js";
 import { poisson } from "../../../src/testing/load/plan.js";
 import { LoadProcess } from "../../../src/testing/load/process.js";
 import { allErrors, type LoadReport, merged } from "../../../src/testing/load/report.js";
-import { hedgesAmong, NEVER_SENT, NO_ANSWER, NO_ROOM } from "../../../src/testing/load/sender.js";
+import { hedgesAmong, NEVER_SENT, NO_ANSWER } from "../../../src/testing/load/sender.js";
 import { SeededRandom } from "../../../src/util/seeded-random.js";
 import { problem } from "../../cli/harness.js";
-import { eventually } from "../../eventually.js";
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
@@ -178,21 +177,6 @@ test("no more requests are under way than allowed, and all that were due are cou
   let due = 0;
   while (schedule.next(0) !== undefined) due++;
   assert.deepEqual([reads.count, (errors.get(NO_ANSWER) ?? 0) + (errors.get(NEVER_SENT) ?? 0)], [due, due]);
-});
-
-test("with failsBeyondMax, requests above the limit fail at once, and all that were due are counted", async () => {
-  const arrivals = { kind: "poisson", perSecond: 10_000 } as const;
-  const schedule = poisson(new SeededRandom("test").fork(SCHEDULE_STREAM), arrivals.perSecond, 100);
-  let due = 0;
-  while (schedule.next(0) !== undefined) due++;
-  const waiting: ServerResponse[] = [];
-  const url = await serve((_request, response) => waiting.push(response));
-  const generator = new Generator(planFor(url, { arrivals, underWayMax: 2, lastingMs: 100, failsBeyondMax: true }));
-  const running = outcomeOf(generator);
-  await eventually(() => waiting.length === 2 && generator.progress.failed === due - 2);
-  for (const response of waiting) response.end();
-  const { answered, reads, errors } = await running;
-  assert.deepEqual([answered, reads.count, [...errors]], [2, 2, [[NO_ROOM, due - 2]]]);
 });
 
 test("an idle connection that the node has closed causes no error", async () => {

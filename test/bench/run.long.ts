@@ -1,4 +1,4 @@
-/** The benches that need more than one kind of process or cluster, each run tiny; the profile; the end by a signal. */
+/** What surrounds a bench: the choice of rows, the profile, and the end by a signal. */
 
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
@@ -12,13 +12,10 @@ import { lastRelease } from "../../bench/release/builds.js";
 import { closingAfter, temporaryFolder } from "../../bench/shared/closing.js";
 import { run as runSize } from "../../bench/size/size.js";
 import { eventually } from "../eventually.js";
-import { assertRuns, IN_PARTS } from "./shape.js";
+import { assertRuns, REDIS } from "./shape.js";
 
-const REDIS = "redis";
 const RUN = fileURLToPath(new URL("../../bench/run.js", import.meta.url));
 const skip = spawnSync("redis-benchmark", ["--version"]).status === 0 ? false : "redis-benchmark is not installed";
-
-for (const name of IN_PARTS) test(`bench ${name}`, () => assertRuns(name));
 
 test("a comparison has only the chosen rows, with the last release as one more store", async () => {
   const choice = { rows: ["warm-write"], stores: ["release"], rounds: 2 };
@@ -37,7 +34,7 @@ test("bench redis, with a profile for each command", { skip }, async () => {
 });
 
 test("Ctrl-C ends a bench that only computes", async () => {
-  const child = spawn(process.execPath, [RUN, "detection"]);
+  const child = spawn(process.execPath, [RUN, "fan-out"]);
   await once(child.stderr, "data");
   child.kill("SIGINT");
   assert.deepEqual(await once(child, "exit"), [null, "SIGINT"]);

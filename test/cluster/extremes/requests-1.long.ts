@@ -2,5 +2,5 @@
 import { test } from "node:test";
 import { sweep, withNodes } from "./sweep.js";
 
-test("nodes answer all extremes of all parameters, headers and fields, and serve on", (context) =>
-  withNodes(context, (sender) => sweep(context, sender)));
+test("nodes answer the first third of the extremes of all parameters, headers and fields, and serve on", (context) =>
+  withNodes(context, (sender) => sweep(context, sender, 1)));

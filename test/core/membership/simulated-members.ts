@@ -6,18 +6,18 @@
  * Lifeguard slow their members down in the same way; it is worse than a pause, in which the timers wait as well.
  */
 
-import { DEFAULT_LIMITS, type Limits } from "../../src/core/config/limits.js";
-import { encodeTable, NO_SUSPECTERS } from "../../src/core/membership/member-table.js";
-import { Peers } from "../../src/core/membership/peers.js";
-import type { Log, NodeId, Storage, Transport } from "../../src/core/ports.js";
-import type { Reply, Request } from "../../src/core/rpc/messages.js";
-import { Rpc } from "../../src/core/rpc/rpc.js";
-import { Turn } from "../../src/core/turn.js";
-import { type NodeClock, SimClock } from "../../src/sim/clock.js";
-import { SimMeter } from "../../src/sim/meter.js";
-import { CALM, type NetworkConditions, SimNetwork } from "../../src/sim/transport.js";
-import { DIGEST_BYTES } from "../../src/util/hash.js";
-import { SeededRandom } from "../../src/util/seeded-random.js";
+import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js";
+import { encodeTable, NO_SUSPECTERS } from "../../../src/core/membership/member-table.js";
+import { Peers } from "../../../src/core/membership/peers.js";
+import type { Log, NodeId, Storage, Transport } from "../../../src/core/ports.js";
+import type { Reply, Request } from "../../../src/core/rpc/messages.js";
+import { Rpc } from "../../../src/core/rpc/rpc.js";
+import { Turn } from "../../../src/core/turn.js";
+import { type NodeClock, SimClock } from "../../../src/sim/clock.js";
+import { SimMeter } from "../../../src/sim/meter.js";
+import { CALM, type NetworkConditions, SimNetwork } from "../../../src/sim/transport.js";
+import { DIGEST_BYTES } from "../../../src/util/hash.js";
+import { SeededRandom } from "../../../src/util/seeded-random.js";
 
 export interface FlockOptions {
   readonly nodes: number;

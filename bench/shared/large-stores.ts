@@ -1,38 +1,17 @@
 /** Clusters whose stores are filled beforehand, with the keys of the load generator, and the load that goes with them. */
 
-import { copyFileSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as rest } from "node:timers/promises";
 import type { ClusterConfig } from "../../src/core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../src/core/config/limits.js";
 import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
-import { writeStore } from "../../src/server/storage/open.js";
-import { keyName, type LoadPlan } from "../../src/testing/load/plan.js";
+import type { LoadPlan } from "../../src/testing/load/plan.js";
 import { type LoadReport, merged } from "../../src/testing/load/report.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import type { TestNode } from "../../src/testing/test-node.js";
-import { type Keep, temporaryFolder } from "../shared/closing.js";
-import { benchCluster } from "../shared/cluster.js";
-import { addRows } from "../size/growing-store.js";
 
 export const VALUE_BYTES = 1000;
 const LOOK_EVERY_MS = 50;
-const DEADLINE_MS = 600_000;
-
-/** A cluster whose nodes are down, and have all keys, written in random order. */
-export async function filledCluster(keep: Keep, nodes: number, keys: number): Promise<TestCluster> {
-  const cluster = await benchCluster(keep, { nodes, deadlineMs: DEADLINE_MS });
-  await Promise.all(cluster.nodes.map(({ id }) => cluster.kill(id)));
-  const file = join(keep(temporaryFolder()).path, "store.db");
-  writeStore(file, "WAL", () => {});
-  await addRows(file, 0, keys, VALUE_BYTES, keyName);
-  for (const { id, folder } of cluster.nodes) {
-    await cluster.wipe(id);
-    mkdirSync(folder, { recursive: true });
-    copyFileSync(file, storeOf(cluster, id));
-  }
-  return cluster;
-}
 
 /** Starts a node with other limits than its cluster has, and waits until it is ready. */
 export async function startWith(cluster: TestCluster, id: string, limits: Partial<Limits>, env = {}): Promise<void> {
