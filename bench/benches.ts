@@ -13,8 +13,12 @@ interface Bench {
 export const BENCHES: ReadonlyMap<string, Bench> = new Map(
   Object.entries<Bench>({
     tail: {
-      purpose: "what hedging gains when a replica stalls or is late: murmur bench --compare --fault",
+      purpose: "what hedging gains when a replica stalls: murmur bench --compare --fault stall",
       load: () => import("./hedging/tail.js"),
+    },
+    "mild-faults": {
+      purpose: "what hedging gains when a few messages are late, and what it costs without a fault",
+      load: () => import("./hedging/mild-faults.js"),
     },
     "fan-out": {
       purpose: "one read of 1,000 keys on 100 servers, beside The Tail at Scale (simulated)",
@@ -73,7 +77,7 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       load: () => import("./membership/start-time.js"),
     },
     release: {
-      purpose: "rate and CPU time of gets and puts, and the hedged tail, beside the last release (needs git's history)",
+      purpose: "rate and CPU time of gets and puts, beside the last release (needs git's history)",
       load: () => import("./release/release.js"),
     },
     soak: {

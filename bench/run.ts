@@ -1,17 +1,19 @@
 /**
- * `npm run bench` lists the benches, `npm run bench -- levels --quick` runs the named ones, quickly. Tables go to
+ * `npm run bench` lists the benches, `npm run bench -- tail --quick` runs the named ones, quickly. Tables go to
  * stdout, progress to stderr, JSON, pictures and tables in Markdown to bench/results/.
  */
 
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { machineTime } from "../src/testing/load/machine-time.js";
 import { BENCHES } from "./benches.js";
 import { Missing } from "./other-stores/store.js";
 import { profiled } from "./profile/profile.js";
 import { BadChoice, CHOICE_FLAGS, CHOICE_HELP, COMPARISONS, choiceOf } from "./shared/choice.js";
 import { closeAll, INTERRUPTED, interruptWith } from "./shared/closing.js";
 import { startCleanup } from "./shared/leftovers.js";
+import { isMachineBusy, REASONS, wasStolenSince } from "./shared/refusals.js";
 import { type BenchOptions, circumstances, type Result, save, tableText } from "./shared/report.js";
 import { SIZE_FLAGS, SIZE_HELP, sizeOptionsOf } from "./size/options.js";
 import { SOAK_FLAGS, SOAK_HELP, soakOptionsOf } from "./soak/options.js";
@@ -113,10 +115,15 @@ async function runOne(name: string, given: BenchOptions, withProfile: boolean): 
   const bench = await BENCHES.get(name)?.load();
   if (bench === undefined) return undefined;
   const run = () => bench.run({ ...given, onProgress, onStep });
+  const wasBusyBefore = !given.quick && (await isMachineBusy());
+  const timeBefore = machineTime();
   const result = await (withProfile ? runProfiled(run) : run());
   if (isInterrupted) return undefined;
+
+  const wasBusy = !given.quick && (wasBusyBefore || wasStolenSince(timeBefore) || (await isMachineBusy()));
+  if (wasBusy) onProgress(`${REASONS.busy}, so do not quote these figures`);
   process.stdout.write(`\n${tableText(result, measured)}`);
-  const files = save(result, measured, RESULTS_FOLDER).map((path) => relative(process.cwd(), path));
+  const files = save(result, { ...measured, wasBusy }, RESULTS_FOLDER).map((path) => relative(process.cwd(), path));
   process.stdout.write(`files: ${files.join(", ")}\n\n`);
   return result;
 }

@@ -88,6 +88,7 @@ export async function compare(
       command: commandOf(name, choice),
       more: [detailTable(arms, (arm) => contentionOf(arm, arms))],
       notes: [...notesOf(cases, systems, rounds), ...rounds.notesOn(arms), ...chosen.notes],
+      leftOut: rounds.leftOut(arms),
       samples: samplesOf(arms),
     };
   });

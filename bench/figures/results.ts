@@ -1,28 +1,28 @@
 /** The benches whose figures stand in the docs, and their saved results. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { REASONS } from "../shared/refusals.js";
 import { type Circumstances, type Result, UNKNOWN_BUILD } from "../shared/report.js";
 
 /** The options of each bench. A figure that is not worth the time of measuring it again does not belong here. */
 export const PUBLISHED = {
   tail: "",
+  "mild-faults": "",
   peers:
-    "--stores cassandra --rows read-one/16,read-one/64,read-quorum/16,write-one/1,write-one/16,write-quorum/1,write-quorum/16,ycsb-a/16,ycsb-b/16,stall",
-  release: "--rows os,tokens,synced",
-  size: "--stores release,cassandra --from 1000000",
-  agreed: "--rows cas-new,put-sustained",
-  transactions: "--rows create-10,shared-2/16,shared-10/16",
+    "--stores cassandra --rows read-one/16,read-quorum/16,write-one/1,write-one/16,write-quorum/1,write-quorum/16,ycsb-a/16,stall",
+  release: "",
+  size: "--stores cassandra --from 1000000",
+  agreed: "--stores etcd --rows cas-new,put-sustained",
+  transactions: "--stores etcd --rows create-10,shared-2/16,shared-10/16",
   sessions: "",
   redis: "",
   dynamodb: "",
-  soak: "--minutes 9 --rate 200",
+  soak: "--minutes 9",
 } as const;
 
 export type Name = keyof typeof PUBLISHED;
 export type Saved = Result & { readonly measured: Circumstances };
 export type Results = Readonly<Record<Name, Saved>>;
-
-export const NAMES = Object.keys(PUBLISHED) as readonly Name[];
 
 /** The results cannot be published. The message says why. */
 export class Unfit extends Error {}
@@ -32,36 +32,37 @@ export function savedResult(folder: string, name: Name): Saved | undefined {
   return existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : undefined;
 }
 
-/** Why a result cannot stand beside those that were measured in the `wanted` circumstances. */
-export function objectionTo(result: Saved | undefined, wanted: Circumstances | undefined): string | undefined {
+/** Why a result cannot be published, or not beside those that were measured in the `wanted` circumstances. */
+function objectionTo(result: Saved | undefined, wanted: Circumstances | undefined): string | undefined {
   if (result === undefined) return "there is no result";
-  const { measured, command, hasFailed } = result;
+  const { measured, command, rows, notes } = result;
   if (measured.quick || command.includes("--profile")) return "it ran with --quick or --profile";
-  if (hasFailed) return "the bench has failed";
   if (measured.build === UNKNOWN_BUILD) return "its sources were not committed";
-  const differing = (["build", "node", "machine"] as const).find((each) => wanted && measured[each] !== wanted[each]);
+  if (measured.wasBusy) return REASONS.busy;
+  if (rows.length === 0) return notes.join(" ");
+  const differing = (["build", "node", "machine", "cores"] as const).find(
+    (each) => wanted && measured[each] !== wanted[each],
+  );
   return differing && `its ${differing} is ${measured[differing]}, and not ${wanted?.[differing]}`;
 }
 
-/** Throws unless all results are of one build, on one machine. */
-export function resultsIn(folder: string): Results {
-  const entries = NAMES.map((name) => [name, savedResult(folder, name)] as const);
-  const objections = entries.flatMap(([name, result]) => {
-    const objection = objectionTo(result, entries[0]?.[1]?.measured);
-    return objection === undefined ? [] : `${name}: ${objection}`;
-  });
-  if (objections.length > 0) throw new Unfit(objections.join("\n"));
-  return Object.fromEntries(entries) as Results;
+export function wordsOf(name: Name): string[] {
+  return [name, ...(PUBLISHED[name].match(/\S+/g) ?? [])];
 }
 
-/** For a block that is renewed alone: a result is read when it is used, and may be of any committed build. */
-export function singleResultsIn(folder: string): Results {
-  const resultOf = (name: Name) => {
-    const result = savedResult(folder, name);
-    const objection = objectionTo(result, undefined);
+/** Whether the saved result is one that the published options have given in these circumstances. */
+export function isCurrent(folder: string, name: Name, now: Circumstances): boolean {
+  const result = savedResult(folder, name);
+  const words = result?.command.replace("npm run bench -- ", "").split(" ");
+  return objectionTo(result, now) === undefined && words?.sort().join() === wordsOf(name).sort().join();
+}
+
+/** The results of one section. Throws unless they are of one build on one machine, which is `wanted` if that is given. */
+export function resultsIn(folder: string, names: readonly Name[], wanted?: Circumstances): Results {
+  const entries = names.map((name) => [name, savedResult(folder, name)] as const);
+  for (const [name, result] of entries) {
+    const objection = objectionTo(result, wanted ?? entries[0]?.[1]?.measured);
     if (objection !== undefined) throw new Unfit(`${name}: ${objection}`);
-    return result;
-  };
-  const getters = NAMES.map((name) => [name, { get: () => resultOf(name) }]);
-  return Object.defineProperties({} as Results, Object.fromEntries(getters));
+  }
+  return Object.fromEntries(entries) as Results;
 }

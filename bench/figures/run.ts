@@ -1,77 +1,87 @@
 /**
- * `npm run figures` writes the tables and pictures of docs/speed.md and of the README from bench/results/. With
- * `-- --measure` it first runs those benches that have no result of this build yet. With `-- --block NAME` it writes
- * only the tables of that name.
+ * `npm run figures -- [--measure] [SECTION…]` writes sections of docs/speed.md, with their pictures and their sentences
+ * in the README, from bench/results/. With `--measure` it first runs the benches that have no result of this build.
  */
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import { withBlock } from "../shared/page-blocks.js";
-import { chartText, circumstances, UNKNOWN_BUILD } from "../shared/report.js";
-import {
-  NAMES,
-  objectionTo,
-  PUBLISHED,
-  type Results,
-  resultsIn,
-  savedResult,
-  singleResultsIn,
-  Unfit,
-} from "./results.js";
-import { BLOCKS } from "./tables.js";
+import { collectRuns, isMachineBusy, REASONS, refusalsText } from "../shared/refusals.js";
+import { type Circumstances, chartText, circumstances, save, UNKNOWN_BUILD } from "../shared/report.js";
+import { isCurrent, type Name, type Results, resultsIn, type Saved, savedResult, Unfit, wordsOf } from "./results.js";
+import { SECTIONS, type Section } from "./tables.js";
 
 const ROOT = new URL("../../../", import.meta.url);
 const RESULTS = fileURLToPath(new URL("bench/results/", ROOT));
 const BENCH = fileURLToPath(new URL("../run.js", import.meta.url));
+/** This word stands for all sections that have a sentence in the README. */
+const README = "readme";
+/** `--block NAME` is another way to write `NAME`. */
+const FLAGS = ["--measure", "--block"];
 
-function measure(): void {
-  const now = circumstances({ quick: false });
-  if (now.build === UNKNOWN_BUILD) throw new Unfit("The docs name the commit of their figures, so commit src/ first.");
-  for (const name of NAMES) {
-    if (objectionTo(savedResult(RESULTS, name), now) === undefined) continue;
-    spawnSync(process.execPath, [BENCH, name, ...(PUBLISHED[name].match(/\S+/g) ?? [])], { stdio: "inherit" });
+async function main(words: readonly string[]): Promise<number> {
+  const asked = words.filter((word) => !FLAGS.includes(word));
+  const known = [README, ...Object.keys(SECTIONS)];
+  const unknown = asked.find((word) => !known.includes(word));
+  if (unknown !== undefined) {
+    process.stderr.write(`There is no section ${unknown}. Give --measure, and any of: ${known.join(", ")}.\n`);
+    return 2;
   }
-}
 
-/** The new text of each picture, by its path. */
-function picturesOf({ tail, soak }: Results): [string, string][] {
-  const panels = tail.panels?.filter(({ title }) => title === FAULT_TEXTS.stall) ?? [];
-  return [
-    ["docs/tail.svg", chartText({ ...tail, panels }, tail.measured)],
-    ["docs/soak.svg", chartText(soak, soak.measured)],
-  ];
-}
-
-/** The new text of each page that has the block `only`, or of all, by its path. */
-function pagesOf(results: Results, only?: string): [string, string][] {
-  return Object.entries(BLOCKS).flatMap(([page, blocks]) => {
-    const chosen = Object.entries(blocks).filter(([name]) => name === (only ?? name));
-    let text = readFileSync(new URL(page, ROOT), "utf8");
-    for (const [name, textOf] of chosen) text = withBlock(page, text, name, textOf(results));
-    return chosen.length === 0 ? [] : [[page, text]];
-  });
-}
-
-function filesFor(words: readonly string[]): [string, string][] {
-  if (words.length === 2 && words[0] === "--block") {
-    const pages = pagesOf(singleResultsIn(RESULTS), words[1]);
-    if (pages.length === 0) throw new Unfit(`There is no block ${words[1]}.`);
-    return pages;
+  const now = words.includes("--measure") ? circumstances({ quick: false }) : undefined;
+  const chosen = Object.entries(SECTIONS).filter(
+    ([name, { headline }]) => asked.length === 0 || asked.includes(name) || (headline && asked.includes(README)),
+  );
+  const failures: string[] = [];
+  for (const [name, section] of chosen) {
+    try {
+      if (now !== undefined) for (const bench of section.benches) await measure(bench, now);
+      write(name, section, resultsIn(RESULTS, section.benches, now));
+    } catch (error) {
+      if (!(error instanceof Unfit)) throw error;
+      failures.push(`not written: ${error.message}\n  again: npm run figures -- --measure ${name}\n`);
+    }
   }
-  if (words.some((word) => word !== "--measure")) throw new Unfit("Give --measure, --block NAME, or nothing.");
-  if (words.length > 0) measure();
-  const results = resultsIn(RESULTS);
-  return [...picturesOf(results), ...pagesOf(results)];
+  process.stderr.write(failures.join(""));
+  return failures.length === 0 ? 0 : 1;
 }
 
-try {
-  const files = new Map(filesFor(process.argv.slice(2)));
-  for (const [path, text] of files) writeFileSync(new URL(path, ROOT), text);
-  process.stdout.write(`written: ${[...files.keys()].join(", ")}\n`);
-} catch (error) {
-  if (!(error instanceof Unfit)) throw error;
-  const remedy = "Remove incomplete results from bench/results/, and run `npm run figures -- --measure`.";
-  process.stderr.write(`${error.message}\nNothing was written. ${remedy}\n`);
-  process.exitCode = 1;
+async function measure(name: Name, now: Circumstances): Promise<void> {
+  if (now.build === UNKNOWN_BUILD) throw new Unfit("the docs name the commit of their figures, so commit src/ first");
+  if (isCurrent(RESULTS, name, now)) return;
+
+  const { runs, refused } = await collectRuns(
+    { wanted: 1, repeatsMax: 1 },
+    () => runBench(name),
+    ({ measured }) => (measured.wasBusy ? REASONS.busy : undefined),
+  );
+  const [result] = runs;
+  const note = refusalsText("run", refused);
+  if (result === undefined) throw new Unfit(`${name}: ${note}`);
+  if (refused.length > 0) save({ ...result, notes: [...result.notes, note] }, result.measured, RESULTS);
 }
+
+async function runBench(name: Name): Promise<Saved> {
+  if (await isMachineBusy()) throw new Unfit(`${name}: ${REASONS.busy}; end other processes first`);
+  const startDate = new Date().toISOString();
+  spawnSync(process.execPath, [BENCH, ...wordsOf(name)], { stdio: "inherit" });
+
+  const result = savedResult(RESULTS, name);
+  if (result === undefined || result.measured.date < startDate) throw new Unfit(`${name}: it ended without a result`);
+  return result;
+}
+
+/** All texts are made before the first is written, so that the README and the manual never disagree. */
+function write(name: string, { text, headline, pictured }: Section, results: Results): void {
+  const files = new Map<string, string>();
+  const fill = (page: string, content: string) =>
+    files.set(page, withBlock(page, readFileSync(new URL(page, ROOT), "utf8"), name, content));
+  fill("docs/speed.md", text(results));
+  if (headline !== undefined) fill("README.md", headline(results));
+  if (pictured !== undefined) files.set(`docs/${name}.svg`, chartText(results[pictured], results[pictured].measured));
+
+  for (const [path, content] of files) writeFileSync(new URL(path, ROOT), content);
+  process.stdout.write(`written: ${name}, in ${[...files.keys()].join(", ")}\n`);
+}
+
+process.exitCode = await main(process.argv.slice(2));

@@ -4,7 +4,7 @@ import { counted } from "../../src/cli/output/terminal.js";
 import { THIS_BUILD } from "../release/builds.js";
 import { type Cell, numberText, type Row } from "../shared/report.js";
 import type { Spread } from "../shared/spread.js";
-import { type Results, type Saved, Unfit } from "./results.js";
+import { type Name, type Results, type Saved, Unfit } from "./results.js";
 
 const OURS = "MurmurDB";
 const CASSANDRA = "Cassandra";
@@ -30,7 +30,7 @@ const LOADS: Readonly<Record<string, string>> = {
   "shared-10": "transfers among 10 of 20 keys",
 };
 /** The words for the setups of the bench `release`, with which the names of its rows begin. */
-const SETUPS = { os: "`durability: os`", tokens: "the same, with tokens", synced: "default durability" };
+const SETUPS: Readonly<Record<string, string>> = { os: "", tokens: ", with tokens", synced: ", with fsync" };
 const HEADLINE_LOADS = {
   "read-quorum/16": "concurrent reads",
   "write-quorum/16": "concurrent writes",
@@ -39,7 +39,7 @@ const HEADLINE_LOADS = {
 const PERCENTILES = ["p50 ms", "p99 ms", "p99.9 ms"];
 const TAIL_HEADS = [...PERCENTILES, "p99.9, least", "p99.9, most", "additional reads, %"];
 /** The bench `tail` has these rows for each fault, in this order. */
-const SIDES = ["without hedging", "with hedging", "the floor of this machine"];
+const SIDES = ["without hedging", "with hedging", "no database (the floor)"];
 /** Of each of these, less is better. */
 const FOOTPRINT = {
   "written, new": "write amplification of a new value",
@@ -49,26 +49,45 @@ const FOOTPRINT = {
 
 type Block = (results: Results) => string;
 
-/** By page: what makes the texts that stand between `<!-- NAME -->` and `<!-- end -->`, by name. */
-export const BLOCKS: Readonly<Record<string, Readonly<Record<string, Block>>>> = {
-  "README.md": { tail: ({ tail }) => headlineTail(tail), peers: ({ peers }) => headlinePeers(peers) },
-  "docs/speed.md": {
-    machine: ({ tail }) => machineText(tail),
-    tail: ({ tail }) => tailTable(tail) + methodOf(tail),
-    sessions: ({ sessions }) => sessionsTable(sessions) + methodOf(sessions),
-    peers: ({ peers }) => comparison(CASSANDRA, ratesOf(peers, CASSANDRA)) + methodOf(peers),
-    stall: ({ peers }) => stallTable(peers),
-    release: ({ release, size }) => releaseTable(release, size),
-    size: ({ size }) =>
-      `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${sideBySide(footprintOf(size))}${methodOf(size)}`,
-    agreed: ({ agreed, transactions }) =>
+export interface Section {
+  readonly benches: readonly Name[];
+  /** The text between `<!-- NAME -->` and `<!-- end -->` in docs/speed.md. */
+  readonly text: Block;
+  /** The text between the same lines in the README. */
+  readonly headline?: Block;
+  /** The bench whose picture is docs/NAME.svg. */
+  readonly pictured?: Name;
+}
+
+export const SECTIONS: Readonly<Record<string, Section>> = {
+  tail: { ...sectionOf("tail", tailTable), headline: ({ tail }) => headlineTail(tail), pictured: "tail" },
+  peers: {
+    ...sectionOf("peers", (peers) => `${comparison(CASSANDRA, ratesOf(peers, CASSANDRA))}\n${stallTable(peers)}`),
+    headline: ({ peers }) => headlinePeers(peers),
+  },
+  "mild-faults": sectionOf("mild-faults", tailTable),
+  sessions: sectionOf("sessions", sessionsTable),
+  release: sectionOf("release", releaseTable),
+  size: sectionOf("size", (size) => `${comparison(CASSANDRA, ratesOf(size, CASSANDRA))}\n${footprintTable(size)}`),
+  agreed: {
+    benches: ["agreed", "transactions"],
+    text: ({ agreed, transactions }) =>
       comparison("etcd", [...ratesOf(agreed, "etcd"), ...ratesOf(transactions, "etcd")]) +
       methodOf(agreed, transactions),
-    redis: ({ redis }) => comparison("Redis", redisRates(redis)) + methodOf(redis),
-    dynamodb: ({ dynamodb }) => ownTable(dynamodb) + methodOf(dynamodb),
-    soak: ({ soak }) => ownTable(soak) + methodOf(soak),
   },
+  redis: sectionOf("redis", (redis) => comparison("Redis", redisRates(redis))),
+  dynamodb: sectionOf("dynamodb", ownTable),
+  soak: { ...sectionOf("soak", ownTable), pictured: "soak" },
 };
+
+function sectionOf(name: Name, tablesOf: (result: Saved) => string): Section {
+  return { benches: [name], text: (results) => tablesOf(results[name]) + methodOf(results[name]) };
+}
+
+/** Whether the figures of all these stores count in a row. */
+function counts({ leftOut = [] }: Saved, row: Cell, ...stores: string[]): boolean {
+  return !leftOut.some((each) => each.row === row && stores.includes(each.store));
+}
 
 /** One load at MurmurDB and at a peer. */
 interface Rates {
@@ -79,36 +98,35 @@ interface Rates {
 }
 
 export function ratesOf(result: Saved, peer: string): Rates[] {
-  return result.rows.map(({ row, "calls/s": ours, [`of ${peer}`]: ratio }) => {
+  const rows = result.rows.filter(({ row }) => counts(result, row, THIS_BUILD.name, peer));
+  return rows.map(({ row, "calls/s": ours, [`of ${peer}`]: ratio }) => {
     if (typeof ratio !== "object") throw new Unfit(`${result.name}: ${row} has no ratio to ${peer}`);
     return { load: loadText(String(row)), ours, theirs: rowOf(result, { row, store: peer })["calls/s"], ratio };
   });
 }
 
 function loadText(row: string): string {
+  const [setup = "", ...rest] = row.split("/");
+  if (setup in SETUPS) return loadText(rest.join("/")) + SETUPS[setup];
   const [, kind = "", inFlight] = /^([\w-]+)(?:\/(\d+))?/.exec(row) ?? [];
   return `${LOADS[kind] ?? kind}${inFlight === undefined ? "" : `, ${inFlight} in flight`}`;
 }
 
-/** The ratios to the last release: a row for each load, and a column for each setup. */
-export function releaseTable(release: Saved, size: Saved): string {
-  const ratios = new Map(release.rows.map((each) => [String(each.row), ratioToRelease(each)]));
-  const loads = new Set([...ratios.keys()].map((row) => row.slice(row.indexOf("/") + 1)));
-  const setups = Object.keys(SETUPS);
-  const small = [...loads].map((load) => [loadText(load), ...setups.map((setup) => ratios.get(`${setup}/${load}`))]);
-  const large = size.rows.map((each) => [
-    `a million keys: ${loadText(String(each.row))}`,
-    ratioToRelease(each),
-    "",
-    "",
-  ]);
-  return tableOf(["", ...Object.values(SETUPS)], [...small, ...large]);
-}
+/** The rates beside the last release, and the CPU time of lone requests. */
+export function releaseTable(result: Saved): string {
+  const release = Object.keys(result.rows[0] ?? {})
+    .find((column) => /^of \d/.test(column))
+    ?.slice("of ".length);
+  if (release === undefined) throw new Unfit("release: there is no ratio to the last release");
 
-function ratioToRelease(row: Row): string {
-  const ratio = Object.entries(row).find(([column]) => /^of \d+\.\d+\.\d+$/.test(column))?.[1];
-  if (typeof ratio !== "object") throw new Unfit(`${row.row} has no ratio to the last release`);
-  return `${numberText(ratio.median)} (${numberText(ratio.least)} to ${numberText(ratio.most)})`;
+  const builds = [THIS_BUILD.name, release];
+  const lone = result.rows.filter(({ row }) => String(row).endsWith("/1") && counts(result, row, ...builds));
+  const costs = lone.map(({ row }) => [
+    loadText(String(row)),
+    ...builds.map((store) => rowOf(result, { row, store })["servers us"]),
+  ]);
+  const rates = comparison(release, ratesOf(result, release), THIS_BUILD.name);
+  return `${rates}\n${tableOf(["CPU time of all nodes for a request, µs", ...builds], costs)}`;
 }
 
 function redisRates(result: Saved): Rates[] {
@@ -121,35 +139,33 @@ function redisRates(result: Saved): Rates[] {
   }));
 }
 
-export function comparison(peer: string, rates: readonly Rates[]): string {
+export function comparison(peer: string, rates: readonly Rates[], ourName = OURS): string {
   const rows = rates.map(({ load, ours, theirs, ratio }) => {
-    return [load, ours, theirs, ratio.median, ratio.least, ratio.most, leaderOf(ratio, peer)];
+    return [load, ours, theirs, ratio.median, ratio.least, ratio.most, leaderOf(ratio, ourName, peer)];
   });
-  return tableOf(["per second", OURS, peer, "ratio", "least", "most", "ahead"], rows);
+  return tableOf(["per second", ourName, peer, "ratio", "least", "most", "ahead"], rows);
 }
 
 /** A store is ahead only if it is so in every round. */
-function leaderOf({ least, most }: Spread, peer: string): string {
-  if (least > 1) return OURS;
+function leaderOf({ least, most }: Spread, ourName: string, peer: string): string {
+  if (least > 1) return ourName;
   return most < 1 ? peer : "within the noise";
 }
 
-function footprintOf(size: Saved): Cell[][] {
+function footprintTable(size: Saved): string {
   const rows = [THIS_BUILD.name, CASSANDRA].map((store) => rowOf(size, { keys: "1000000", store }));
-  return Object.entries(FOOTPRINT).map(([column, words]) => {
+  const cells = Object.entries(FOOTPRINT).map(([column, words]) => {
     const [ours, theirs] = rows.map((row) => row[column]);
     return [words, ours, theirs, Number(ours) < Number(theirs) ? OURS : CASSANDRA];
   });
-}
-
-function sideBySide(rows: readonly Cell[][]): string {
-  return tableOf(["", OURS, CASSANDRA, "ahead"], rows);
+  return tableOf(["", OURS, CASSANDRA, "ahead"], cells);
 }
 
 /** The README has a figure only where one store is ahead in every round. */
-export function headlinePeers({ rows }: Saved): string {
+export function headlinePeers(peers: Saved): string {
   const clauses = Object.entries(HEADLINE_LOADS).map(([name, load]) => {
-    const ratio = rows.find(({ row }) => row === name)?.[`of ${CASSANDRA}`];
+    if (!counts(peers, name, THIS_BUILD.name, CASSANDRA)) return `not known for ${load}`;
+    const ratio = peers.rows.find(({ row }) => row === name)?.[`of ${CASSANDRA}`];
     if (typeof ratio !== "object") throw new Unfit(`peers: ${name} has no ratio to ${CASSANDRA}`);
     if (ratio.least <= 1 && ratio.most >= 1) return `about the same for ${load}`;
     return `${ratio.most < 1 ? "only " : ""}${roughly(ratio.median)} times Cassandra's for ${load}`;
@@ -164,7 +180,7 @@ function roughly(cell: Cell): string {
 }
 
 function tailCells(row: Row, index: number): Cell[] {
-  const { least, most } = row["p99.9 ms"] as Spread;
+  const { least, most } = (row["p99.9 ms"] ?? {}) as Partial<Spread>;
   return [SIDES[index % SIDES.length], ...PERCENTILES.map((name) => row[name]), least, most, row["extra reads %"]];
 }
 
@@ -185,15 +201,17 @@ export function headlineTail({ rows, measured }: Saved): string {
 }
 
 function stallTable(peers: Saved): string {
-  const rows = [THIS_BUILD.name, CASSANDRA, `${CASSANDRA}, tuned`].map((store) => {
+  const stores = [THIS_BUILD.name, CASSANDRA, `${CASSANDRA}, tuned`].filter((store) => counts(peers, "stall", store));
+  const rows = stores.map((store) => {
     const row = rowOf(peers, { row: "stall", store });
     return [store.replace(THIS_BUILD.name, OURS), ...PERCENTILES.map((name) => row[name])];
   });
-  return tableOf(["", ...PERCENTILES], rows);
+  return tableOf(["reads while a node stalls", ...PERCENTILES], rows);
 }
 
-function sessionsTable({ rows }: Saved): string {
-  const cells = rows.map(({ datacenters, load, level, ...row }) => {
+function sessionsTable({ rows, leftOut = [] }: Saved): string {
+  const kept = rows.filter(({ load, datacenters }) => !leftOut.some(({ row }) => row === `${load} (${datacenters})`));
+  const cells = kept.map(({ datacenters, load, level, ...row }) => {
     const { median, least, most } = (row["of ONE"] ?? {}) as Partial<Spread>;
     const labels = level === "ONE" ? [datacenters, load] : ["", ""];
     return [...labels, level, row["calls/s"], median, least, most, row["p99 ms"], row["stale reads, %"]];
@@ -210,33 +228,25 @@ function ownTable({ columns, rows }: Saved): string {
 }
 
 function machineText({ measured: { build, date, node, cores, machine } }: Saved): string {
-  const where = `One machine with ${cores} cores (${machine}) ran all nodes and clients together.`;
-  return `All figures are of commit \`${build}\`, measured on ${date.slice(0, 10)} with Node.js ${node.slice(1)}. ${where}\n`;
+  const where = `${counted(cores, "core")} (${machine})`;
+  return `Commit \`${build}\`, measured on ${date.slice(0, 10)} with Node.js ${node.slice(1)}, on ${where}.`;
 }
 
-/** Notes on the last release, on columns that the page lacks, and on what its tables or benchmarks.md say already. */
-const LEFT_OUT =
-  /\b0\.\d+\.\d+: |^(disk read|written|calls\/s and ms)\b|^(cas-new|put-sustained|shared-\d+|create-\d+): |^3 alternating rounds of 5000|^[^:]*, (one run|the middle one of \d+ runs): (?!Nothing)/;
+/** Notes on columns that the page lacks, and on what its tables or benchmarks.md say already. */
+const SAID_ELSEWHERE =
+  /^(disk read|written|calls\/s and ms)\b|^(cas-new|put-sustained|shared-\d+|create-\d+): |^3 alternating rounds of 5000/;
 
-/** Joins the notes that say the same of one store in several rows. */
-function joined(notes: readonly string[]): string[] {
-  const rows = new Map<string, string[]>();
-  for (const note of notes) {
-    const [, row, store, doubt] =
-      /^(.*), (\w+): it (needed over twice its usual CPU time|was not warm)/.exec(note) ?? [];
-    const said = row === undefined ? note : `${store} ${doubt} in some rounds of`;
-    rows.set(said, row === undefined ? [] : [...(rows.get(said) ?? []), row.replace(/,.*/, "")]);
-  }
-  return [...rows].map(([said, names]) => (names.length === 0 ? said : `${said} ${names.join(", ")}.`));
-}
-
-/** The notes say how a bench has measured, and what makes a figure doubtful. */
-function methodOf(...results: Saved[]): string {
+/** The notes say how a bench has measured, and what it has refused. Failures and missing rows are not folded away. */
+function methodOf(...results: [Saved, ...Saved[]]): string {
   const commands = results.map(({ command }) => command).join("\n");
-  const all = results.flatMap(({ notes }) => notes).filter((note) => !LEFT_OUT.test(note));
-  const ours = all.map((note) => note.replace(/\b0\.\d+\.\d+ [^;]*; /, "").replaceAll(THIS_BUILD.name, OURS));
-  const notes = joined(ours).map((note) => `- ${note}\n`);
-  return `\n<details><summary>Command and method</summary>\n\n\`\`\`sh\n${commands}\n\`\`\`\n\n${notes.join("")}\n</details>\n\n`;
+  // Two benches may refuse equally many rounds, and then both notes must stay.
+  const all = results
+    .flatMap(({ name, notes }) => notes.map((note) => note.replace(/^Refused/, `Refused in \`${name}\``)))
+    .filter((note) => !SAID_ELSEWHERE.test(note));
+  const notes = [machineText(results[0]), ...new Set(all)].map((note) => `- ${note}\n`);
+  const needsReading = results.some(({ hasFailed, leftOut = [] }) => hasFailed || leftOut.length > 0);
+  const head = `<details${needsReading ? " open" : ""}><summary>Command and method</summary>`;
+  return `\n${head}\n\n\`\`\`sh\n${commands}\n\`\`\`\n\n${notes.join("")}\n</details>\n\n`;
 }
 
 /** The first row, in any table of the result, that has these cells. */
@@ -248,6 +258,7 @@ function rowOf({ name, rows, more = [] }: Saved, labels: Row): Row {
 }
 
 function tableOf(heads: readonly string[], rows: readonly Cell[][]): string {
+  if (rows.length === 0) return "";
   const alignments = heads.map((_, index) => (typeof rows[0]?.[index] === "string" ? "---" : "--:"));
   return [heads, alignments, ...rows].map((cells) => `| ${cells.map(figureOf).join(" | ")} |\n`).join("");
 }

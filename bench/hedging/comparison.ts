@@ -2,8 +2,16 @@
 import { distributions } from "../../src/cli/bench/describe.js";
 import { measure } from "../../src/cli/bench/measure.js";
 import { type Fault, settingsOf } from "../../src/cli/bench/settings.js";
-import { type BenchResult, judged } from "../../src/cli/bench/verdict.js";
+import {
+  type BenchResult,
+  BUSY_MS,
+  IDLE_PERCENT_MIN,
+  judged,
+  REACHED_SHARE_MIN,
+  STOLEN_PERCENT_MAX,
+} from "../../src/cli/bench/verdict.js";
 import { closingAfter } from "../shared/closing.js";
+import { REASONS, type Reason } from "../shared/refusals.js";
 import type { BenchOptions, Column, Row } from "../shared/report.js";
 
 const PERCENTILES = [
@@ -18,21 +26,19 @@ export const COLUMNS: readonly Column[] = [
 ];
 
 /** Runs the command's own measurement, with the cluster file of the project. Ctrl-C stops it, and its cluster. */
-export function compare(fault: Fault, rate: number, seconds: number, options: BenchOptions): Promise<BenchResult> {
+export function compare(fault: Fault, options: BenchOptions): Promise<BenchResult> {
   const settings = settingsOf({
     compare: true,
     fault,
-    rate: String(rate),
-    seconds: String(seconds),
-    ...(options.tiny && { warmUp: "0" }),
-
+    ...(options.quick && { seconds: "3" }),
+    ...(options.tiny && { rate: "200", seconds: "1", warmUp: "0" }),
     mix: "reads",
     keys: options.tiny ? "50" : "10000",
     distribution: "zipfian",
     valueBytes: "100",
     bucket: "tail",
   });
-  const onStep = (text: string) => options.onProgress?.(`fault ${fault}, ${rate}/s: ${text}`);
+  const onStep = (text: string) => options.onProgress?.(`fault ${fault}: ${text}`);
   return closingAfter(async (keep) => {
     const stopping = new AbortController();
     const running = measure(settings, {}, { signal: stopping.signal, onStep });
@@ -44,6 +50,18 @@ export function compare(fault: Fault, rate: number, seconds: number, options: Be
     });
     return judged(await running);
   });
+}
+
+/** Why a run does not count. Neither its verdict nor its errors are a reason. */
+export function refusalOf({ figures, floorFigures, sides }: BenchResult): Reason | undefined {
+  const hasLackedCores = figures.some(
+    ({ idlePercent = 100, stolenPercent = 0, waitedMs = 0 }) =>
+      idlePercent < IDLE_PERCENT_MIN || stolenPercent > STOLEN_PERCENT_MAX || waitedMs > BUSY_MS,
+  );
+  if (hasLackedCores || (floorFigures.reads.quantile(0.99) ?? 0) > BUSY_MS) return REASONS.busy;
+
+  const hasBacklog = sides.some(({ seconds, overrunSeconds }) => overrunSeconds > (1 - REACHED_SHARE_MIN) * seconds);
+  return hasBacklog ? REASONS.overloaded : undefined;
 }
 
 /** A row without hedging, one with it, and one for the floor. */

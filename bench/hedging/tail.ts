@@ -5,41 +5,78 @@
 import { panelOf, settingLines } from "../../src/cli/bench/describe.js";
 import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 import type { Fault } from "../../src/cli/bench/settings.js";
+import type { CurvePanel } from "../../src/cli/bench/svg.js";
 import type { BenchResult } from "../../src/cli/bench/verdict.js";
+import { grouped } from "../../src/cli/output/terminal.js";
+import { collectRuns, type Reason, refusalsText } from "../shared/refusals.js";
 import type { BenchOptions, Cell, Result, Row } from "../shared/report.js";
 import { spreadOf } from "../shared/spread.js";
-import { COLUMNS, compare, rowsOf } from "./comparison.js";
+import { COLUMNS, compare, refusalOf, rowsOf } from "./comparison.js";
 
 const RUNS = 5;
-/** The shortest run that has the ten thousand reads for a p99.9. */
-const SECONDS = 11;
+/** A fault with fewer runs that count is left out. */
+export const RUNS_MIN = 3;
+const REPEATS_MAX = 2;
+const CURVE_NAMES = { reference: "not hedged", subject: "hedged", floor: "no database" } as const;
 
-export async function run(options: BenchOptions): Promise<Result> {
-  const faults: readonly Fault[] = options.tiny ? ["late"] : ["none", "stall", "late"];
-  const [rate, seconds] = options.tiny ? [200, 1] : [1000, SECONDS];
-  const series: Array<{ readonly fault: string; readonly runs: BenchResult[] }> = [];
+interface Series {
+  readonly fault: string;
+  readonly runs: readonly BenchResult[];
+  readonly refused: readonly Reason[];
+}
+
+export function run(options: BenchOptions): Promise<Result> {
+  return measureTails("tail", ["stall"], RUNS, options);
+}
+
+export async function measureTails(
+  name: string,
+  faults: readonly Fault[],
+  count: number,
+  options: BenchOptions,
+): Promise<Result> {
+  const { quick } = options;
+  const series: Series[] = [];
   for (const fault of faults) {
-    const count = options.tiny || options.quick || fault === "none" ? 1 : RUNS;
-    const runs: BenchResult[] = [];
-    while (runs.length < count) runs.push(await compare(fault, rate, seconds, options));
-    series.push({ fault: FAULT_TEXTS[fault], runs });
+    const { runs, refused } = await collectRuns(
+      { wanted: quick ? 1 : count, repeatsMax: REPEATS_MAX },
+      () => compare(fault, options),
+      (result) => {
+        options.onProgress?.([result.verdict.sentence, ...result.warnings].join("\n"));
+        return quick ? undefined : refusalOf(result);
+      },
+    );
+    series.push({ fault: FAULT_TEXTS[fault], runs: quick || runs.length >= RUNS_MIN ? runs : [], refused });
   }
-  const settings = settingLines(series[0]?.runs[0] as BenchResult).filter(([subject]) => subject !== "fault");
+
+  const kept = series.filter(({ runs }) => runs.length > 0);
+  const first = kept[0]?.runs[0];
+  const settings = first ? settingLines(first).filter(([subject]) => ["cluster", "data"].includes(subject)) : [];
   return {
-    name: "tail",
-    command: "npm run bench -- tail",
-    title: `How long reads took, ${rate} a second, without hedging and with it`,
+    name,
+    command: `npm run bench -- ${name}`,
+    title: "How long reads took, without hedging and with it",
     columns: [{ name: "fault", isLabel: true }, ...COLUMNS],
-    rows: series.flatMap(({ fault, runs }) => rowsOver(runs).map((row) => ({ fault, ...row }))),
-    notes: [
-      ...settings.map(([subject, text]) => `${subject}: ${text}`),
-      ...series.map(({ fault, runs }) => {
-        const which = runs.length === 1 ? "one run" : `the middle one of ${runs.length} runs`;
-        return `${fault}, ${which}: ${middleOf(runs).verdict.sentence}`;
-      }),
-    ],
-    panels: series.map(({ fault, runs }) => ({ ...panelOf(middleOf(runs)), title: fault })),
+    rows: kept.flatMap(({ fault, runs }) => rowsOver(runs).map((row) => ({ fault, ...row }))),
+    notes: [...settings.map(([subject, text]) => `${subject}: ${text}`), ...series.map(noteOn)],
+    hasFailed: kept.length < series.length,
+    ...(first && { panels: kept.map(({ runs }) => plainPanel(middleOf(runs))) }),
   };
+}
+
+function noteOn({ fault, runs, refused }: Series): string {
+  const refusals = refusalsText("run", refused);
+  if (runs.length === 0) return `${fault}: left out. ${refusals}`;
+
+  const rates = new Intl.ListFormat("en").format(runs.map(({ settings }) => grouped(settings.rate)));
+  const failed = runs.flatMap(rowsOf).reduce((sum, { errors = 0 }) => sum + Number(errors), 0);
+  return `${fault}: runs at ${rates} reads a second, in which ${grouped(failed)} failed. ${refusals}`;
+}
+
+/** The README shows the picture to readers who know no option of the CLI. */
+function plainPanel(result: BenchResult): CurvePanel {
+  const { title, curves } = panelOf(result);
+  return { title, curves: curves.map((curve) => ({ ...curve, name: CURVE_NAMES[curve.kind] })) };
 }
 
 /** The rows of the middle run, with the median, least and most of all runs in place of each measure, and all errors. */
@@ -48,7 +85,7 @@ function rowsOver(runs: readonly BenchResult[]): Row[] {
   return rowsOf(middleOf(runs)).map((row, index) => {
     const over = (column: string, cell: Cell): Cell => {
       if (typeof cell !== "number") return cell;
-      const values = tables.map((rows) => Number(rows[index]?.[column]));
+      const values = tables.map((rows) => Number(rows[index]?.[column])).filter(Number.isFinite);
       if (column === "errors") return values.reduce((sum, count) => sum + count);
       return values.some((value) => value > 0) ? spreadOf(values) : cell;
     };

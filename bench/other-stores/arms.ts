@@ -31,7 +31,13 @@ export async function warmArms(keep: Keep, store: Running, rounds: Rounds, keys:
   const generator = keep(new ClientProcess<LoadOrder, LoadReport>(GENERATOR));
   const loadOf = (requests: Requests, arrivals: Arrivals) => (lastingMs: number) =>
     generator.run({ access: store.access, keys, valueBytes: VALUE_BYTES, requests, arrivals, lastingMs });
-  const kinds = new Map(store.cases.map(({ kind }) => [kind.name, loadOf(kind, { inFlight: WARMING_IN_FLIGHT })]));
+  const kinds = new Map(
+    store.cases.map(({ kind, arrivals }) => {
+      // A lone request runs other code than a batched one, and that code must be compiled too.
+      const inFlight = "inFlight" in arrivals && arrivals.inFlight === 1 ? 1 : WARMING_IN_FLIGHT;
+      return [`${kind.name}/${inFlight}`, loadOf(kind, { inFlight })];
+    }),
+  );
   rounds.say(`filling ${store.name}`);
   await rounds.warm(store, [...kinds.values()]);
   return store.cases.map(({ name, kind, arrivals }) => ({

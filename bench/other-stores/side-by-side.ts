@@ -6,7 +6,7 @@
  * Cassandra and Redis answer a write before it is on disk, as MurmurDB does with `durability: os`, and etcd syncs it first,
  * as MurmurDB does by default.
  */
-import { samplesFor } from "../../src/testing/load/report.js";
+import { merged, samplesFor } from "../../src/testing/load/report.js";
 import { type Build, lastRelease, THIS_BUILD } from "../release/builds.js";
 import { ChosenStores, chosenRows, commandOf } from "../shared/choice.js";
 import { closingAfter, type Keep } from "../shared/closing.js";
@@ -74,13 +74,9 @@ export async function run(options: BenchOptions): Promise<Result> {
       title: `${STALL.arrivals.perSecond} reads a second at QUORUM, while one node stands still for ${STALL_MS} ms in each second`,
     };
     const [first = ratios, ...more] = [ratios, detailTable(healthy), tails].filter(({ rows }) => rows.length > 0);
-    const notes = [
-      ...notesOf(stores, cases, keys),
-      ...rounds.notesOn(arms),
-      ...stalled.flatMap(overloadOf),
-      ...chosen.notes,
-    ];
-    return { ...first, name: "peers", command: commandOf("peers", choice), more, notes, samples: samplesOf(arms) };
+    const notes = [...notesOf(stores, cases, keys), ...rounds.notesOn(arms), ...chosen.notes];
+    const command = commandOf("peers", choice);
+    return { ...first, name: "peers", command, more, notes, leftOut: rounds.leftOut(arms), samples: samplesOf(arms) };
   });
 }
 
@@ -123,26 +119,25 @@ async function startAll(
 }
 
 /** The same nodes of Cassandra, with a table and a client that are set up for a short tail. */
-function tuned({ name, pids, access }: Running): Running {
+function tuned({ name, pids, access, warmUpMs }: Running): Running {
   return {
     name: `${name}, tuned`,
     about: `${name} has its default speculative_retry, the 99th percentile. Tuned, that is ${TUNED_AFTER_MS} ms, and its driver asks a second coordinator after the same time.`,
     pids,
     access: { ...access, speculatesAfterMs: TUNED_AFTER_MS },
-    // The nodes are warm by then, and only the client is new.
-    warmUpMs: 6_000,
+    warmUpMs,
+    hasSlowSpells: true,
     cases: [STALL],
   };
 }
 
 function withStalls(arm: Arm): Arm {
-  return { ...arm, load: (lastingMs) => stalling(arm.store.pids.at(-1) as number, arm.load(lastingMs)) };
-}
-
-/** A stall alone delays far fewer than half of the reads. */
-function overloadOf(arm: Arm): string[] {
-  const note = `${arm.row}, ${arm.store.name}: it has not kept up with the reads, so its tail shows an overload.`;
-  return (quantileOf(arm, 0.5) ?? 0) > STALL_MS / 2 ? [note] : [];
+  return {
+    ...arm,
+    load: (lastingMs) => stalling(arm.store.pids.at(-1) as number, arm.load(lastingMs)),
+    // A stall alone delays far fewer than half of the reads.
+    isOverloaded: ({ tookMs }) => (merged([tookMs]).quantile(0.5) ?? 0) > STALL_MS / 2,
+  };
 }
 
 function notesOf(stores: readonly Running[], cases: readonly Case[], keys: number): string[] {

@@ -7,7 +7,7 @@ import { detailTable, ratioTable, samplesOf } from "../shared/round-tables.js";
 import { Rounds } from "../shared/rounds.js";
 import { builds } from "./builds.js";
 import { hedgedTails, type TailPlan } from "./hedged-tail.js";
-import { COST_CASES, requestCosts, SETUPS_NOTE } from "./request-cost.js";
+import { COST_CASES, cpuTable, requestCosts, SETUPS_NOTE, USUAL_ROWS } from "./request-cost.js";
 
 const TAIL = { name: "tail" };
 
@@ -15,16 +15,17 @@ export async function run(options: BenchOptions): Promise<Result> {
   const { quick, tiny, choice } = options;
   if (choice?.stores !== undefined) throw new BadChoice("--stores: this bench always runs beside the last release");
   // The tests need to see only that both builds start with tokens, and that the last release still understands the command.
-  const usual = tiny ? COST_CASES.filter(({ name }) => name === "tokens/write-quorum/1") : COST_CASES;
-  const rows = chosenRows([...usual, TAIL], choice);
-  const cases = usual.filter((each) => rows.includes(each));
+  const usual = tiny ? ["tokens/write-quorum/1", TAIL.name] : USUAL_ROWS;
+  const rows = chosenRows([...COST_CASES, TAIL], { rows: choice?.rows ?? usual });
+  const cases = COST_CASES.filter((each) => rows.includes(each));
   const rounds = new Rounds(options);
   rounds.say("compiling the last release");
   const both = builds();
   const keys = tiny ? 16 : quick ? 1000 : 10_000;
   const { arms, notes } = await requestCosts(both, cases, rounds, keys);
   const tables: Table[] = [];
-  if (arms.length > 0) tables.push(ratioTable(`This build beside ${both[1].name}`, arms), detailTable(arms));
+  if (arms.length > 0)
+    tables.push(ratioTable(`This build beside ${both[1].name}`, arms), cpuTable(arms), detailTable(arms));
   if (rows.includes(TAIL)) tables.push(await hedgedTails(tiny ? both.slice(1) : both, tailPlanOf(options), rounds.say));
   const [first, ...more] = tables as [Table, ...Table[]];
   const onCosts = [
@@ -34,7 +35,15 @@ export async function run(options: BenchOptions): Promise<Result> {
     ...rounds.notesOn(arms),
   ];
   const command = commandOf("release", choice);
-  return { ...first, name: "release", command, more, notes: arms.length > 0 ? onCosts : [], samples: samplesOf(arms) };
+  return {
+    ...first,
+    name: "release",
+    command,
+    more,
+    notes: arms.length > 0 ? onCosts : [],
+    leftOut: rounds.leftOut(arms),
+    samples: samplesOf(arms),
+  };
 }
 
 function tailPlanOf({ quick, tiny }: BenchOptions): TailPlan {

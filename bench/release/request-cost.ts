@@ -4,8 +4,10 @@ import { type Case, type Kind, type Running, warmArms } from "../other-stores/ar
 import { type Setup, startMurmur } from "../other-stores/stores.js";
 import { closingAfter } from "../shared/closing.js";
 import { residentMib } from "../shared/process-usage.js";
+import type { Row, Table } from "../shared/report.js";
+import { tableOf } from "../shared/round-tables.js";
 import type { Arm, Rounds } from "../shared/rounds.js";
-import { spreadOf } from "../shared/spread.js";
+import { ratioSpread, spreadOf } from "../shared/spread.js";
 import type { Build } from "./builds.js";
 
 export interface CostCase extends Case {
@@ -26,6 +28,7 @@ const WRITES: readonly Load[] = [
 const READS: readonly Load[] = [
   [READ_ONE, 16],
   [READ_ONE, 64],
+  [READ_QUORUM, 1],
   [READ_QUORUM, 16],
 ];
 const TEN_KEYS: readonly Load[] = [READ_ONE, READ_QUORUM, WRITE_QUORUM].map((kind) => [
@@ -40,6 +43,18 @@ export const COST_CASES: readonly CostCase[] = [
   ...casesOf("os", { durability: "os" }, [...WRITES, ...READS, ...TEN_KEYS]),
   ...casesOf("tokens", { durability: "os", hasTokens: true }, [...WRITES, ...READS]),
   ...casesOf("synced", { durability: "group" }, WRITES),
+];
+
+/** The rows without `--rows`. They share one pair of clusters, because each setup needs two minutes to get warm. */
+export const USUAL_ROWS: readonly string[] = [
+  "os/write-quorum/1",
+  "os/write-quorum/16",
+  "os/write-one/16",
+  "os/read-one/16",
+  "os/read-quorum/1",
+  "os/read-quorum/16",
+  "os/ten-read-quorum/16",
+  "os/ten-write-quorum/16",
 ];
 
 function casesOf(name: string, setup: Setup, loads: readonly Load[]): CostCase[] {
@@ -81,6 +96,20 @@ export async function requestCosts(
     });
   }
   return costs;
+}
+
+/** The CPU time of all nodes for a request, in each build. A ratio below 1 means that this build is cheaper. */
+export function cpuTable(arms: readonly Arm[]): Table {
+  const costsOf = ({ rounds }: Arm) => rounds.map(({ serversMicros = 0, answers }) => serversMicros / answers);
+  const rows = [...new Set(arms.map(({ row }) => row))].map((row): Row => {
+    const both = arms.filter((arm) => arm.row === row);
+    const [ours = [], theirs = []] = both.map(costsOf);
+    if (![...ours, ...theirs].every((cost) => cost > 0 && Number.isFinite(cost))) return { row };
+
+    const costs = both.map((arm) => [`${arm.store.name}, us`, spreadOf(costsOf(arm))]);
+    return { row, ...Object.fromEntries(costs), ratio: ratioSpread(ours, theirs) };
+  });
+  return tableOf("CPU time of all nodes for a request (a row that ends in /1 is a lone request)", rows);
 }
 
 function memoryNote(stores: readonly Running[]): string[] {

@@ -12,7 +12,7 @@ import { closingAfter } from "../shared/closing.js";
 import { benchCluster, NODE_WARM_UP_MS, pidsOf } from "../shared/cluster.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { quantileOf, ratioOf, samplesOf, tableOf } from "../shared/round-tables.js";
-import { type Arm, failuresOf, type Round, Rounds } from "../shared/rounds.js";
+import { type Arm, failureNotesOf, type Round, Rounds } from "../shared/rounds.js";
 import { spreadOf } from "../shared/spread.js";
 import type { Order, Report, Way, Work } from "./client-child.js";
 
@@ -81,9 +81,7 @@ export async function run(options: BenchOptions): Promise<Result> {
   const staleNotes = arms
     .filter((arm) => arm.store.name !== "ONE" && sumOf(arm, "staleReads") > 0)
     .map((arm) => `FAILED: ${arm.row}, ${arm.store.name}: ${sumOf(arm, "staleReads")} reads were stale.`);
-  const failureNotes = arms.flatMap((arm) =>
-    failuresOf(arm.rounds).map((text) => `${arm.row}, ${arm.store.name}: ${text}`),
-  );
+  const failureNotes = arms.flatMap(failureNotesOf);
   return {
     name: "sessions",
     command: "npm run bench -- sessions",
@@ -92,6 +90,7 @@ export async function run(options: BenchOptions): Promise<Result> {
       arms.map((arm) => rowOf(arm, arms)),
     ),
     samples: samplesOf(arms),
+    leftOut: rounds.leftOut(arms),
     reference: "ONE",
     hasFailed: staleNotes.length + failureNotes.length > 0,
     notes: [
@@ -101,6 +100,7 @@ export async function run(options: BenchOptions): Promise<Result> {
       "A session of writes has `remember: 'writes'`, so it writes at QUORUM. To read back, it joins the cookies of its saves.",
       `In one datacenter, one node then sends all its messages ${LAG_MS} ms late.`,
       `${rounds.count} alternating rounds of ${rounds.roundMs} ms, after ${(rounds.patience * NODE_WARM_UP_MS) / 1000} s of warm-up; median (least - most). A ratio is of neighbouring rounds.`,
+      ...rounds.refusalNotes(arms),
       ...staleNotes,
       ...failureNotes,
     ],
@@ -146,6 +146,7 @@ function rowOf(arm: SessionArm, arms: readonly SessionArm[]): Row {
   };
 }
 
-function sumOf({ rounds }: Arm, name: "reads" | "staleReads"): number {
-  return (rounds as (Round & Report)[]).reduce((sum, round) => sum + round[name], 0);
+/** A stale read counts also in a round that a repeat has replaced. */
+function sumOf({ rounds, replaced = [] }: Arm, name: "reads" | "staleReads"): number {
+  return ([...replaced, ...rounds] as (Round & Report)[]).reduce((sum, round) => sum + round[name], 0);
 }

@@ -7,7 +7,6 @@
  */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { createHistogram } from "node:perf_hooks";
 import { connect as connectTls } from "node:tls";
 
 export class HttpConnection {
@@ -95,7 +94,6 @@ export interface Load {
   readonly answers: number;
   readonly failures: number;
   readonly perSecond: number;
-  readonly p50Micros: number;
 }
 
 /** A closed loop: every connection sends its next request when the last one is answered, until the time is over. */
@@ -126,23 +124,17 @@ function requests(
   goesOn: () => boolean,
 ): Promise<Load> {
   return new Promise((resolve, reject) => {
-    const micros = createHistogram();
     const startedMs = performance.now();
     let answers = 0;
     let failures = 0;
     let running = connections.length;
     const finish = () => {
       const seconds = (performance.now() - startedMs) / 1000;
-      resolve({ answers, failures, perSecond: answers / seconds, p50Micros: micros.percentile(50) });
+      resolve({ answers, failures, perSecond: answers / seconds });
     };
     for (const connection of connections) {
-      let askedMs = 0;
-      const ask = () => {
-        askedMs = performance.now();
-        connection.ask(nextRequest(), onAnswer, reject);
-      };
+      const ask = () => connection.ask(nextRequest(), onAnswer, reject);
       const onAnswer = (status: number) => {
-        micros.record(Math.max(1, Math.round((performance.now() - askedMs) * 1000)));
         if (status >= 200 && status < 300) answers++;
         else failures++;
         if (goesOn()) return ask();

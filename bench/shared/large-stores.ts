@@ -1,10 +1,7 @@
-/** Clusters whose stores are filled beforehand, with the keys of the load generator, and the load that goes with them. */
+/** What the benches of large stores and clusters share: the start of a node, its file, and a load of reads. */
 
 import { join } from "node:path";
 import { setTimeout as rest } from "node:timers/promises";
-import type { ClusterConfig } from "../../src/core/config/cluster.js";
-import { DEFAULT_LIMITS, type Limits } from "../../src/core/config/limits.js";
-import { loadClusterFile } from "../../src/server/cluster-file/cluster-file.js";
 import type { LoadPlan } from "../../src/testing/load/plan.js";
 import { type LoadReport, merged } from "../../src/testing/load/report.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
@@ -13,11 +10,9 @@ import type { TestNode } from "../../src/testing/test-node.js";
 export const VALUE_BYTES = 1000;
 const LOOK_EVERY_MS = 50;
 
-/** Starts a node with other limits than its cluster has, and waits until it is ready. */
-export async function startWith(cluster: TestCluster, id: string, limits: Partial<Limits>, env = {}): Promise<void> {
-  const config = loadClusterFile(cluster.file) as ClusterConfig;
+/** Starts a node, and waits until it is ready. */
+export async function startNode(cluster: TestCluster, id: string): Promise<void> {
   const node = cluster.node(id) as TestNode;
-  node.launch = { config: { ...config, limits: { ...DEFAULT_LIMITS, ...limits } }, env };
   await node.start();
   // The cluster's own wait asks all nodes so often that it would slow them down.
   while (!(await isReady(node.url))) await rest(LOOK_EVERY_MS);

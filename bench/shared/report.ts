@@ -12,6 +12,7 @@ import type { SizeOptions } from "../size/options.js";
 import type { SoakOptions } from "../soak/options.js";
 import { barChart } from "./bar-chart.js";
 import type { Choice } from "./choice.js";
+import type { LeftOut } from "./refusals.js";
 import type { Spread } from "./spread.js";
 import { type Timeline, timeChart } from "./time-chart.js";
 
@@ -60,6 +61,7 @@ export interface Result extends Table {
   readonly notes: readonly string[];
   /** A check has failed, or a step, so that figures are missing. A note says which. */
   readonly hasFailed?: boolean;
+  readonly leftOut?: readonly LeftOut[];
   /** Curves, shown in the picture in place of bars. */
   readonly panels?: readonly CurvePanel[];
   /** Measures over time, shown in the picture in place of bars. */
@@ -83,6 +85,8 @@ export interface Circumstances {
   /** The load average of the minute before the bench: what else the machine was doing. */
   readonly loadAverage: number;
   readonly quick: boolean;
+  /** Whether other processes filled the cores before or after the bench, or the host took them during it. */
+  readonly wasBusy?: boolean;
 }
 
 export function circumstances({ quick }: BenchOptions): Circumstances {

@@ -4,6 +4,7 @@ import { beginTurn } from "../profile/profile.js";
 import { inOrderOf } from "../release/builds.js";
 import { ROUND_SECONDS_MIN, ROUNDS } from "./choice.js";
 import { BETWEEN_TURNS, cpuMicros, readBytes, rest } from "./process-usage.js";
+import { type LeftOut, REASONS, type Reason, refusalsText } from "./refusals.js";
 import type { BenchOptions } from "./report.js";
 import { warmUp } from "./warm-up.js";
 
@@ -27,7 +28,11 @@ export interface Arm {
   readonly prepare?: () => void;
   /** Whether its rounds are meant to read from the disk. */
   readonly isCold?: boolean;
+  /** For an open loop: whether the store has not kept up with it in this round. */
+  readonly isOverloaded?: (round: Round) => boolean;
   readonly rounds: Round[];
+  /** The rounds that repeats have replaced. Their failed calls are still reported. */
+  replaced?: readonly Round[];
 }
 
 /** What all nodes together have used is undefined where the system does not tell. */
@@ -43,7 +48,8 @@ const WARM_UP_STEPS = { least: 3, most: 12 } as const;
 const WARM_UP_LOAD_MS_MIN = 1000;
 /** A round is a slow spell if a request takes more than this many times the CPU time of the row's cheapest round. */
 const SLOW_SPELL_FACTOR = 2;
-const REPEATS_MAX = 3;
+/** So many rounds of a row are repeated at most. */
+const REPEATS_MAX = 4;
 
 export class Rounds {
   readonly count: number;
@@ -53,7 +59,10 @@ export class Rounds {
   readonly say: (text: string) => void;
   private readonly warmUpStepsMax: number;
   private readonly warmUps: string[] = [];
-  private readonly spellNotes: string[] = [];
+  private readonly repeatsMax: number;
+  /** The stores whose rate was still rising at the end of the longest warm-up. */
+  private readonly coldStores = new Set<Contender>();
+  private readonly refused: string[] = [];
 
   constructor({ quick, tiny, choice = {}, onProgress }: BenchOptions) {
     const { rounds = quick ? 1 : ROUNDS, seconds = tiny ? 0.03 : quick ? 0.3 : ROUND_SECONDS_MIN } = choice;
@@ -61,11 +70,13 @@ export class Rounds {
     this.roundMs = 1000 * seconds;
     this.patience = tiny ? 0 : quick ? 0.05 : 1;
     this.warmUpStepsMax = quick ? 1 : WARM_UP_STEPS.most;
+    this.repeatsMax = quick ? 0 : REPEATS_MAX;
     this.say = onProgress ?? (() => {});
   }
 
   /** Each step runs all loads. Its rate is their geometric mean, in which a slow load weighs as much as a fast one. */
-  async warm({ name, pids, warmUpMs }: Contender, loads: readonly Load[]): Promise<void> {
+  async warm(store: Contender, loads: readonly Load[]): Promise<void> {
+    const { name, pids, warmUpMs } = store;
     const lastingMs = this.patience * Math.max(WARM_UP_LOAD_MS_MIN, warmUpMs / WARM_UP_STEPS.least / loads.length);
     let totalSeconds = 0;
     const step = async () => {
@@ -84,6 +95,7 @@ export class Rounds {
       return [rate, perCpuMicro];
     };
     const isLevel = await warmUp(step, this.warmUpStepsMax);
+    if (!isLevel) this.coldStores.add(store);
     this.warmUps.push(`${name} ${totalSeconds.toFixed(0)} s${isLevel ? "" : " (its rate may still have been rising)"}`);
   }
 
@@ -95,24 +107,31 @@ export class Rounds {
         await this.measure(arm);
       }
     }
-    for (const arm of arms) if (arm.store.hasSlowSpells) await this.repeatSlowSpells(arm, arms);
+    for (const row of new Set(arms.map((arm) => arm.row))) await this.repeatRefused(row, arms);
   }
 
-  /** Takes the slow spells of an arm out, together with the neighbouring rounds of its row, and makes new rounds for them. */
-  private async repeatSlowSpells(arm: Arm, arms: readonly Arm[]): Promise<void> {
-    const ofRow = arms.filter(({ row }) => row === arm.row);
-    let spells = 0;
-    for (let index = slowSpellIn(arm); index >= 0; index = slowSpellIn(arm)) {
-      for (const { rounds } of ofRow) rounds.splice(index, 1);
-      if (++spells > REPEATS_MAX) continue;
-      for (const each of ofRow) {
+  /** Replaces each refused round at all stores of its row, because a ratio is of neighbouring rounds. */
+  private async repeatRefused(row: string, arms: readonly Arm[]): Promise<void> {
+    const ofRow = arms.filter((arm) => arm.row === row);
+    for (let repeats = 0; repeats < this.repeatsMax; repeats++) {
+      const [refusal] = ofRow.flatMap(refusalsIn);
+      if (refusal === undefined) return;
+
+      this.refused.push(`${refusal.reason} (${refusal.store})`);
+      for (const arm of inOrderOf(refusal.index, ofRow)) {
+        arm.replaced = [...(arm.replaced ?? []), ...arm.rounds.splice(refusal.index, 1)];
         await this.rest(arms);
-        await this.measure(each);
+        await this.measure(arm);
       }
     }
-    if (spells === 0) return;
-    const counts = `${spells} of its rounds were left out, and ${arm.rounds.length} count`;
-    this.spellNotes.push(`${arm.row}, ${arm.store.name}: it needed over twice its usual CPU time; ${counts}.`);
+  }
+
+  /** The arms that still have a refused round, or whose store never got warm. */
+  leftOut(arms: readonly Arm[]): LeftOut[] {
+    return arms.flatMap((arm) => {
+      const reason = this.coldStores.has(arm.store) ? REASONS.cold : refusalsIn(arm)[0]?.reason;
+      return reason === undefined ? [] : { row: arm.row, store: arm.store.name, reason };
+    });
   }
 
   /** Waits until the stores of these arms have done what their last turns have left. */
@@ -138,25 +157,35 @@ export class Rounds {
     return [
       `${this.count} alternating rounds of ${this.roundMs} ms; median (least - most). A ratio is of neighbouring rounds.`,
       `Warm-up: ${this.warmUps.join("; ")}.`,
-      ...this.spellNotes,
-      ...arms.flatMap((arm) =>
-        [...diskReadsOf(arm), ...failuresOf(arm.rounds)].map((text) => `${arm.row}, ${arm.store.name}: ${text}`),
+      ...this.refusalNotes(arms),
+      ...arms.flatMap(failureNotesOf),
+    ];
+  }
+
+  refusalNotes(arms: readonly Arm[]): string[] {
+    return [
+      refusalsText("round", this.refused),
+      // No figure of a quick run counts.
+      ...this.leftOut(this.repeatsMax === 0 ? [] : arms).map(
+        ({ row, store, reason }) => `${row}, ${store}: the figure does not count, because ${reason}.`,
       ),
     ];
   }
 }
 
-/** The index of a round that was a slow spell, or -1. */
-function slowSpellIn({ rounds }: Arm): number {
-  const costs = rounds.map(({ serversMicros, answers }) => (serversMicros ?? Number.NaN) / answers);
-  return costs.findIndex((cost) => cost > SLOW_SPELL_FACTOR * Math.min(...costs));
+function refusalsIn({ store, rounds, isCold, isOverloaded }: Arm): { index: number; store: string; reason: Reason }[] {
+  const costOf = ({ serversMicros, answers }: Round) => (serversMicros ?? Number.NaN) / answers;
+  const leastCost = Math.min(...rounds.map(costOf));
+  return rounds.flatMap((round, index) => {
+    const isSlowSpell = store.hasSlowSpells && costOf(round) > SLOW_SPELL_FACTOR * leastCost;
+    const hasReadDisk = !isCold && (round.diskBytes ?? 0) > COLD_BYTES;
+    const reason = isSlowSpell || hasReadDisk ? REASONS.cold : isOverloaded?.(round) && REASONS.overloaded;
+    return reason ? { index, store: store.name, reason } : [];
+  });
 }
 
-function diskReadsOf({ rounds, isCold }: Arm): string[] {
-  const cold = rounds.flatMap(({ diskBytes = 0 }, index) =>
-    diskBytes > COLD_BYTES ? `${(diskBytes / 1e6).toFixed(0)} MB in round ${index + 1}` : [],
-  );
-  return isCold || cold.length === 0 ? [] : [`it was not warm, and has read from the disk: ${cold.join(", ")}.`];
+export function failureNotesOf({ row, store, rounds, replaced = [] }: Arm): string[] {
+  return failuresOf([...replaced, ...rounds]).map((text) => `${row}, ${store.name}: ${text}`);
 }
 
 export function failuresOf(reports: readonly LoadReport[]): string[] {

@@ -22,7 +22,7 @@ import { THIS_BUILD } from "../release/builds.js";
 import { ClientProcess } from "../shared/client-process.js";
 import { closingAfter, type Keep, temporaryFolder } from "../shared/closing.js";
 import { benchCluster, NODE_WARM_UP_MS, pidsOf } from "../shared/cluster.js";
-import { startWith, storeOf, VALUE_BYTES } from "../shared/large-stores.js";
+import { startNode, storeOf, VALUE_BYTES } from "../shared/large-stores.js";
 import { readBytes, rest } from "../shared/process-usage.js";
 import type { BenchOptions, Result, Row } from "../shared/report.js";
 import { spreadOf } from "../shared/spread.js";
@@ -97,7 +97,7 @@ async function measure(keep: Keep, keys: number, plan: Plan): Promise<Step> {
   };
 
   await task("refill of an empty disk", 1, async () => {
-    await startWith(cluster, EMPTY, {});
+    await startNode(cluster, EMPTY);
     await cluster.start([]);
     return { keys: prefilled };
   });
@@ -113,7 +113,7 @@ async function measure(keep: Keep, keys: number, plan: Plan): Promise<Step> {
   await task("listing", plan.rounds, () => listFor(db, listing, plan.roundMs));
   await task("start after kill -9", plan.rounds, async () => {
     await cluster.kill(FILLED);
-    await startWith(cluster, FILLED, {});
+    await startNode(cluster, FILLED);
     return { keys };
   });
   await task("full backup", 1, async () => {

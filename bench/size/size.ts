@@ -204,6 +204,7 @@ function resultOf(steps: readonly Step[], plan: Plan, command: string, notes: re
     command,
     ...ratioTable(title, arms),
     more: [details, tableOf("Disk and memory of a node", spaces)],
+    leftOut: plan.rounds.leftOut(arms),
     samples: samplesOf(arms),
     notes: [
       "Before each round, the files are read into the page cache (warm), or dropped from it (cold).",

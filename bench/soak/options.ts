@@ -11,7 +11,7 @@ export const SOAK_FLAGS = { minutes: { type: "string" }, rate: { type: "string" 
 
 export const SOAK_HELP = `soak also takes:
   --minutes N   the length of the run; the store needs 9 or more to level off in time (30)
-  --rate N      operations a second, in place of two thirds of what the cluster is found to sustain`;
+  --rate N      operations a second, in place of a rate that is fitted to the machine`;
 
 /** Throws a TypeError, as `parseArgs` does. */
 export function soakOptionsOf({ minutes, rate }: { minutes?: string; rate?: string }): SoakOptions {

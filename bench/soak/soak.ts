@@ -5,6 +5,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { MurmurClient } from "../../src/client/client.js";
 import { MINUTE_MS } from "../../src/core/config/limits.js";
+import { fitRate } from "../../src/testing/load/fit-rate.js";
+import { added, idlePercentOf, machineTime } from "../../src/testing/load/machine-time.js";
 import type { TestCluster } from "../../src/testing/start-cluster.js";
 import type { TestNode } from "../../src/testing/test-node.js";
 import { SplitMix32 } from "../../src/util/seeded-random.js";
@@ -20,19 +22,23 @@ import { type Sample, Sampler } from "./sampler.js";
 import { faultsOf, JUDGED, RISE_MAX } from "./verdict.js";
 import { LEVEL_MS, TIMEOUT_MS, TTL_MS, WAITS } from "./waits.js";
 
-const LOAD_SHARE = 2 / 3;
+/**
+ * The bounds of the rate, as shares of the capacity. A closed loop overstates what a cluster holds: its requests share
+ * their commits, background jobs yield to it, and no node restarts. At two thirds of it, operations fail.
+ */
+const LOAD_SHARES = { least: 1 / 6, most: 1 / 3 };
 const RESTART_MS = 5 * MINUTE_MS;
 /** This is the default of a cluster file. Clusters for tests have fewer. */
 const PARTITIONS = 1024;
 const RATE_STEPS = 12;
-/** The rate is the median of the last steps. The earlier ones warm the cluster up. */
+/** The capacity is the median of the last steps. The earlier ones warm the cluster up. */
 const MEASURED_STEPS = 3;
 
 interface Plan {
   readonly durationMs: number;
   readonly samples: number;
   readonly restartMs: number;
-  /** The time for finding the rate. */
+  /** The time for finding the capacity. */
   readonly searchMs: number;
   readonly scale: number;
   readonly partitions: number;
@@ -49,7 +55,7 @@ export async function run(options: BenchOptions): Promise<Result> {
   const checks = new Checks(plan.say);
   const given = options.soak?.rate;
   // The search has a cluster of its own, because the files and the backlog that it leaves would hide a rise.
-  const rate = given ?? Math.ceil(LOAD_SHARE * (await closingAfter((keep) => sustainedRate(keep, plan, checks))));
+  const rate = given ?? (await closingAfter((keep) => chooseRate(keep, plan, checks)));
   const { samples, events } = await closingAfter((keep) => soak(keep, plan, checks, rate));
   const faults = [...checks.examples, ...(options.quick ? [] : faultsOf(samples))];
   const passed = options.quick
@@ -57,13 +63,14 @@ export async function run(options: BenchOptions): Promise<Result> {
     : `PASSED: the data are right, and each median of the last third is within ${RISE_MAX} times that of the middle third.`;
   const waits = Object.entries({ ttl: TTL_MS, ...WAITS }).map(([name, ms]) => `${name} ${ms / 1000} s`);
   const flags = Object.entries(options.soak ?? {}).map(([name, value]) => (value ? ` --${name} ${value}` : ""));
-  const title = `Three nodes at ${rate} operations a second${given === undefined ? ", two thirds of what they sustain" : ""}`;
+  const title = `Three nodes at ${rate} operations a second${given === undefined ? ", a rate fitted to this machine" : ""}`;
   return {
     ...trendTable(title, samples, JUDGED),
     name: "soak",
     command: `npm run bench -- soak${flags.join("")}`,
     more: detailTables(samples, checks),
     notes: [
+      `${title}.`,
       `Shortened waits: ${waits.join(", ")}.`,
       ...(plan.durationMs < 3 * LEVEL_MS
         ? ["This run is too short for the store to level off in its first third."]
@@ -108,8 +115,22 @@ async function filledCluster(
   return { cluster, mix };
 }
 
-async function sustainedRate(keep: Keep, plan: Plan, checks: Checks): Promise<number> {
+async function chooseRate(keep: Keep, plan: Plan, checks: Checks): Promise<number> {
   const { mix } = await filledCluster(keep, plan, checks);
+  const capacity = await measureCapacity(mix, plan);
+
+  const most = LOAD_SHARES.most * capacity;
+  const { rate } = await fitRate({ first: most, least: LOAD_SHARES.least * capacity, most }, async (perSecond) => {
+    const before = machineTime();
+    await mix.openLoop(perSecond, AbortSignal.timeout(Math.ceil(plan.searchMs / RATE_STEPS)));
+    const idlePercent = idlePercentOf(added(machineTime(), before, -1));
+    plan.say(`trying ${perSecond} a second: ${idlePercent?.toFixed(0) ?? "-"} % of the CPU time was idle`);
+    return idlePercent;
+  });
+  return rate;
+}
+
+async function measureCapacity(mix: Mix, plan: Plan): Promise<number> {
   const end = new AbortController();
   const load = mix.closedLoop(end.signal);
   const rates: number[] = [];
@@ -121,7 +142,9 @@ async function sustainedRate(keep: Keep, plan: Plan, checks: Checks): Promise<nu
     const rate = (1000 * Math.max(1, operations - failed)) / (performance.now() - beganMs);
     rates.push(rate);
     mix.sweep();
-    plan.say(`finding the rate, step ${rates.length} of ${RATE_STEPS}: ${rate.toFixed(0)} a second; ${failed} failed`);
+    plan.say(
+      `finding the capacity, step ${rates.length} of ${RATE_STEPS}: ${rate.toFixed(0)} a second; ${failed} failed`,
+    );
   }
   end.abort();
   await load;

@@ -58,10 +58,43 @@ test("stores take turns in going first, and are compared round by round", async 
   assert.deepEqual(ratioTable("", arms).rows[0]?.["of etcd"], { median: 3, least: 2, most: 4 });
 });
 
-test("a warm round that has read from the disk says so", () => {
-  const rounds = [roundOf(1), roundOf(1, { diskBytes: 7e6 })];
-  const notes = new Rounds({ quick: false }).notesOn([armOf("a", { rounds }), armOf("b", { rounds, isCold: true })]);
-  assert.deepEqual(notes.slice(2), ["read, a: it was not warm, and has read from the disk: 7 MB in round 2."]);
+/** Rounds whose results are given, and that need no pauses. */
+function scripted(roundFor: (arm: Arm) => Round): Rounds {
+  const rounds = new Rounds({ quick: false });
+  rounds.rest = async () => {};
+  rounds.measure = async (arm) => void arm.rounds.push(roundFor(arm));
+  return rounds;
+}
+
+test("a row that stays cold or overloaded is left out after its repeats, and these are counted", async () => {
+  const arms = [
+    armOf("a", { row: "warm" }),
+    armOf("a", { row: "cold", isCold: true }),
+    armOf("b", { row: "stall", isCold: true, isOverloaded: () => true }),
+  ];
+  const rounds = scripted(() => roundOf(1, { diskBytes: 7e6 }));
+  await rounds.alternate(arms);
+  assert.deepEqual(rounds.notesOn(arms).slice(2), [
+    "Refused: 4 rounds, because the store was not warm (a); 4 rounds, because the store was overloaded (b).",
+    "warm, a: the figure does not count, because the store was not warm.",
+    "stall, b: the figure does not count, because the store was overloaded.",
+  ]);
+});
+
+test("the failed calls of a refused round are still reported", async () => {
+  const arm = armOf("a");
+  const refused = [roundOf(1, { diskBytes: 7e6, failures: 2, complaint: "timeout" })];
+  const rounds = scripted(() => refused.pop() ?? roundOf(1));
+  await rounds.alternate([arm]);
+  assert.deepEqual(rounds.leftOut([arm]), []);
+  assert.equal(rounds.notesOn([arm]).at(-1), "read, a: 2 calls failed. The last error: timeout");
+});
+
+test("a store whose rate never stops rising is left out", async () => {
+  const [rounds, arm] = [new Rounds({ quick: false }), armOf("a")];
+  let steps = 0;
+  await rounds.warm(arm.store, [async () => roundOf(2 ** steps++)]);
+  assert.deepEqual(rounds.leftOut([arm, armOf("b")]), [{ row: "read", store: "a", reason: "the store was not warm" }]);
 });
 
 test("neither a failure nor a commit after the end of its round counts as a commit", async () => {
@@ -92,13 +125,9 @@ test("a round in which a peer needs over twice its usual CPU time is repeated, w
     [ours, [50, 10, 11, 12]],
     [peer, [10, 21, 19, 12]],
   ]);
-  const rounds = new Rounds({ quick: true, tiny: true, choice: { rounds: 3 } });
-  rounds.measure = async (arm) => void arm.rounds.push(roundOf(1, { serversMicros: micros.get(arm)?.shift() }));
+  const rounds = scripted((arm) => roundOf(1, { serversMicros: micros.get(arm)?.shift() }));
   await rounds.alternate([ours, peer]);
   const kept = [ours, peer].map((arm) => arm.rounds.map(({ serversMicros }) => serversMicros).join());
   assert.deepEqual(kept, ["50,11,12", "10,19,12"]);
-  assert.match(
-    rounds.notesOn([]).join(),
-    /peer: it needed over twice its usual CPU time; 1 of its rounds were left out, and 3 count/,
-  );
+  assert.deepEqual(rounds.notesOn([ours, peer]).slice(2), ["Refused: 1 round, because the store was not warm (peer)."]);
 });

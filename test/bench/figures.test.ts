@@ -1,32 +1,44 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { NAMES, resultsIn } from "../../bench/figures/results.js";
-import { comparison, ratesOf, releaseTable } from "../../bench/figures/tables.js";
+import { isCurrent, resultsIn } from "../../bench/figures/results.js";
+import {
+  comparison,
+  headlinePeers,
+  headlineTail,
+  ratesOf,
+  releaseTable,
+  SECTIONS,
+} from "../../bench/figures/tables.js";
+import { collectRuns, REASONS, refusalsText } from "../../bench/shared/refusals.js";
 import { UNKNOWN_BUILD } from "../../bench/shared/report.js";
 import { spreadOf } from "../../bench/shared/spread.js";
+import { FAULT_TEXTS } from "../../src/cli/bench/own-cluster.js";
 
 const measured = { date: "", node: "v20", cores: 2, machine: "a", build: "abc", loadAverage: 0, quick: false };
-const result = { name: "peers", title: "", command: "", columns: [], rows: [], notes: [], measured };
+const result = { name: "peers", title: "", command: "", columns: [], rows: [{}], notes: [], measured };
 
-test("figures are published only if all are of one committed build, and of full runs", (t) => {
+test("a section needs full runs of one committed build on a quiet machine, whatever their outcome", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "murmur-figures-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const save = (name: string, value: object) => writeFileSync(join(folder, `${name}.json`), JSON.stringify(value));
-  assert.throws(() => resultsIn(folder), /soak: there is no result/);
-  for (const name of NAMES) save(name, result);
-  assert.deepEqual(Object.keys(resultsIn(folder)), NAMES);
+  const names = ["soak", "size"] as const;
+  assert.throws(() => resultsIn(folder, names), /soak: there is no result/);
+  for (const name of names) save(name, { ...result, command: `npm run bench -- ${name} --minutes 9`, hasFailed: true });
+  assert.deepEqual(Object.keys(resultsIn(folder, names)), names);
+  assert.ok(isCurrent(folder, "soak", measured));
+  assert.ok(!isCurrent(folder, "size", measured), "a run with other options is measured again");
   for (const [change, objection] of [
     [{ measured: { ...measured, build: "def" } }, /size: its build is def, and not abc$/],
     [{ measured: { ...measured, node: "v24" } }, /size: its node is v24/],
     [{ measured: { ...measured, build: UNKNOWN_BUILD } }, /size: its sources were not committed/],
     [{ measured: { ...measured, quick: true } }, /size: it ran with --quick/],
-    [{ hasFailed: true }, /size: the bench has failed/],
+    [{ measured: { ...measured, wasBusy: true } }, /size: the machine was too busy/],
   ] as const) {
     save("size", { ...result, ...change });
-    assert.throws(() => resultsIn(folder), objection);
+    assert.throws(() => resultsIn(folder, names), objection);
   }
 });
 
@@ -43,20 +55,55 @@ test("a comparison names the store that is ahead in every round, and needs its p
   assert.throws(() => ratesOf(peers, "Cassandra"), /peers: read-one\/16 has no ratio to Cassandra/);
 });
 
-test("the table beside the last release has a column for each setup, and needs that release", () => {
-  const rowOf = (row: string, median: number) => ({ row, "of 0.4.0": spreadOf([0.9, median, 1.9]) });
-  const rows = [rowOf("os/write-one/16", 1.5), rowOf("os/read-one/64", 1.7), rowOf("synced/write-one/16", 1.1)];
-  const besidePeer = { row: "warm-write", "of Cassandra": spreadOf([3, 3, 3]) };
-  const size = { ...result, rows: [{ ...besidePeer, ...rowOf("warm-write", 1.4) }] };
-  assert.deepEqual(
-    releaseTable({ ...result, rows }, size)
-      .split("\n")
-      .slice(2, -1),
-    [
-      "| writes at ONE, 16 in flight | 1.50 (0.90 to 1.90) |  | 1.10 (0.90 to 1.90) |",
-      "| reads at ONE, 64 in flight | 1.70 (0.90 to 1.90) |  |  |",
-      "| a million keys: writes | 1.40 (0.90 to 1.90) |  |  |",
-    ],
-  );
-  assert.throws(() => releaseTable(result, { ...result, rows: [besidePeer] }), /warm-write has no ratio to the last/);
+test("the table beside the last release has the CPU time of lone requests, and lacks the rows that do not count", () => {
+  const names = ["os/read-quorum/1", "os/write-quorum/1", "synced/write-one/16"];
+  const rows = names.map((row) => ({ row, "calls/s": 90, "of 0.5.0": spreadOf([0.8, 0.9, 0.95]) }));
+  const details = names.flatMap((row) => [
+    { row, store: "this build", "servers us": 500 },
+    { row, store: "0.5.0", "calls/s": 100, "servers us": 480 },
+  ]);
+  const leftOut = [{ row: "os/write-quorum/1", store: "0.5.0", reason: REASONS.cold }];
+  const text = releaseTable({ ...result, rows, leftOut, more: [{ ...result, rows: details }] });
+  assert.deepEqual(text.match(/^.*in flight.*$/gm), [
+    "| reads at QUORUM, 1 in flight | 90 | 100 | 0.90 | 0.80 | 0.95 | 0.5.0 |",
+    "| writes at ONE, 16 in flight, with fsync | 90 | 100 | 0.90 | 0.80 | 0.95 | 0.5.0 |",
+    "| reads at QUORUM, 1 in flight | 500 | 480 |",
+  ]);
+  assert.throws(() => releaseTable(result), /no ratio to the last/);
+});
+
+test("the README tells wins, ties and losses, and no figure that does not count", () => {
+  const ratios = { "read-quorum/16": [1.64], "write-quorum/16": [0.9, 1.3], "write-quorum/1": [0.66] };
+  const rows = Object.entries(ratios).map(([row, each]) => ({ row, "of Cassandra": spreadOf(each) }));
+  assert.match(headlinePeers({ ...result, rows }), /is 1\.6 times .* reads, about the same .*, and only 0\.66 times/);
+  const leftOut = [{ row: "read-quorum/16", store: "Cassandra", reason: REASONS.cold }];
+  assert.match(headlinePeers({ ...result, rows, leftOut }), /is not known for concurrent reads/);
+
+  const tails = [180, 57.9].map((ms) => ({
+    fault: FAULT_TEXTS.stall,
+    "p99.9 ms": spreadOf([ms]),
+    "extra reads %": 2.64,
+  }));
+  assert.match(headlineTail({ ...result, rows: tails }), /180 ms\W+without hedging and \W+58 ms\W+with it, for 2\.6 %/);
+});
+
+test("refused runs are repeated up to a bound, and counted", async () => {
+  const collect = (all: number[]) =>
+    collectRuns(
+      { wanted: 2, repeatsMax: 2 },
+      async () => all.shift(),
+      (run) => (run === 0 ? REASONS.busy : undefined),
+    );
+  assert.deepEqual(await collect([1, 0, 2, 3]), { runs: [1, 2], refused: [REASONS.busy] });
+  const { runs, refused } = await collect([0, 0, 1, 0, 2]);
+  assert.deepEqual([runs, refusalsText("run", refused)], [[1], "Refused: 3 runs, because the machine was too busy."]);
+});
+
+test("each section has its place in the pages", () => {
+  for (const [name, { headline }] of Object.entries(SECTIONS)) {
+    for (const page of ["docs/speed.md", ...(headline ? ["README.md"] : [])]) {
+      const text = readFileSync(new URL(`../../../${page}`, import.meta.url), "utf8");
+      assert.ok(text.includes(`<!-- ${name} -->\n`), `${page} lacks ${name}`);
+    }
+  }
 });

@@ -266,6 +266,14 @@ test("--fault has a cluster of its own, with the file's settings only, and write
   assert.ok(!page.includes("<b>") && readFileSync(svg, "utf8").startsWith("<svg"));
 });
 
+test("a comparison on its own cluster runs at the rate that its trials have found", async (context) => {
+  const { file, env } = projectOf(await fakeNode(context));
+  const words = ["--compare", "--fault", "none", "--seconds", "1", "--keys", "20", "--json", "--config", file];
+  const { rate, fitted, seconds } = JSON.parse((await start(["bench", ...words], env).ended).stdout);
+  assert.deepEqual([fitted.rate, typeof fitted.idlePercent, seconds], [rate, "number", 1]);
+  assert.ok(rate >= 100 && rate <= 1000, `${rate}`);
+});
+
 test("Ctrl-C leaves nothing of its own cluster behind", async (context) => {
   const { file, env } = projectOf(await fakeNode(context));
   const running = start(["bench", "--fault", "stall", "--keys", "3", "--config", file], env);

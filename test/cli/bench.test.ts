@@ -8,10 +8,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { refusalOf } from "../../bench/hedging/comparison.js";
+import { REASONS } from "../../bench/shared/refusals.js";
 import type { Measurement } from "../../src/cli/bench/measure.js";
 import { optionsLike } from "../../src/cli/bench/own-cluster.js";
 import { resultHtml } from "../../src/cli/bench/page.js";
-import { type BenchOptions, settingsOf, turnsOf } from "../../src/cli/bench/settings.js";
+import { type BenchOptions, settingsOf, turnsOf, withFittedRate } from "../../src/cli/bench/settings.js";
 import { resultText } from "../../src/cli/bench/text.js";
 import { judged } from "../../src/cli/bench/verdict.js";
 import { buildProgram } from "../../src/cli/program.js";
@@ -69,7 +71,7 @@ function judge(sides: readonly LoadReport[], changed: Partial<Measurement> = {})
     floor: side(rounds(20, 2)),
     isComplete: true,
     clusterCounts: undefined,
-    mostPerSecond: undefined,
+    fitted: undefined,
     ...changed,
   });
 }
@@ -140,6 +142,41 @@ test("only the cores that the process may use count for the idle time", () => {
 test("the defaults give p99.9 enough reads, and a comparison with a fault takes under 90 seconds of turns", () => {
   assert.ok(COMPARING.rate * COMPARING.seconds > 1.5 * samplesFor(0.999));
   assert.ok(turnsOf(COMPARING, new SeededRandom(1)).length + COMPARING.warmUpSeconds < 90);
+});
+
+test("only a comparison on its own cluster fits its rate, and given options hold", () => {
+  const own = { ...defaults(), compare: true, fault: "late" } as const;
+  const calls = [own, { ...own, rate: "1000" }, { ...own, compare: false }, { ...defaults(), compare: true }];
+  assert.deepEqual(
+    calls.map((options) => settingsOf(options).fitsRate),
+    [true, false, false, false],
+  );
+
+  const secondsAt = (rate: number, more = {}) => withFittedRate(settingsOf({ ...own, ...more }), rate).seconds;
+  assert.deepEqual([secondsAt(1000), secondsAt(300), secondsAt(300, { mix: "A" })], [20, 35, 70]);
+  assert.equal(secondsAt(300, { seconds: "20" }), 20);
+});
+
+test("a fitted run says why it has its rate, and at a low rate has one turn of the floor in each round", () => {
+  const settings = withFittedRate(COMPARING, 150);
+  const counted = turnsOf(settings, new SeededRandom(1)).filter(({ round }) => round !== undefined);
+  assert.deepEqual(
+    [0, 1, 2].map((index) => counted.filter(({ side }) => side === index).length),
+    [70, 70, 40],
+  );
+
+  const text = resultText(judge([STALLED, HEDGED], { settings, fitted: { rate: 150, idlePercent: 52 } }));
+  assert.match(text, /^rate: .* half of the CPU time idle; a trial of 150 a second left 52 %$/m);
+});
+
+test("a run is kept from the docs for a busy machine or an overload, but never for its outcome", () => {
+  const refusal = (changed: Partial<LoadReport>) => refusalOf(judge([STALLED, { ...HEDGED, ...changed }]));
+  assert.equal(refusal({ machineTime: { all: 100, idle: 15, stolen: 0 } }), REASONS.busy);
+  assert.equal(refusal({ machineTime: { all: 100, idle: 50, stolen: 13 } }), REASONS.busy);
+  assert.equal(refusal({ waits: rounds(1, 60)[0] as Counts }), REASONS.busy);
+  assert.equal(refusal({ seconds: 30, overrunSeconds: 10 }), REASONS.overloaded);
+  for (const outcome of [STALLED, side(rounds(20, 300)), { errors: [["unavailable", 5000]] } as const])
+    assert.equal(refusal(outcome), undefined);
 });
 
 test("each policy warms up and gets its seconds, none is always first, and a running cluster gets no gap", () => {

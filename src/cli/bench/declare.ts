@@ -10,6 +10,10 @@ const FAULT =
   "start a cluster of its own, with the settings of the cluster file, and disturb one replica. " +
   "stall: it stands still for 150 ms in each second; late: 1.5 % of its messages leave 100 ms late";
 
+const RATE =
+  "requests a second, sent without waiting for earlier responses (default: 1000; with --compare and --fault, " +
+  "fitted to this machine, so that about half of its CPU time stays idle)";
+
 const MIX =
   "a workload of YCSB. A: half reads, half writes; B: 95 % reads; C or reads: only reads; D: 95 % reads of the " +
   "latest keys, 5 % inserts; E: 95 % short scans, 5 % inserts; F: half reads, half read-modify-writes";
@@ -31,8 +35,8 @@ export function addBenchCommand(program: Command, onExit: OnExit): void {
       "--hedge <policy>",
       "when a read calls one more replica, such as never or p95 (default: the bucket's policy)",
     )
-    .option("--rate <count>", "requests a second, sent without waiting for earlier answers", "1000")
-    .option("--seconds <count>", "how long to measure (with --compare, each policy)", "20")
+    .option("--rate <count>", RATE)
+    .option("--seconds <count>", "how long to measure each policy (default: 20, or what p99.9 needs at a fitted rate)")
     .option("--warm-up <seconds>", "how long to send requests that do not count (default: as --seconds, 10 at most)")
     .option("--mix <name>", MIX, "reads")
     .option("--keys <count>", "how many different keys: murmur-bench-0, murmur-bench-1, …", "10000")

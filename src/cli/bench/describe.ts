@@ -2,12 +2,13 @@
  * The parts of a result that the terminal and the page have in common: settings, table, counts and curves.
  */
 import { availableParallelism } from "node:os";
+import type { Trial } from "../../testing/load/fit-rate.js";
 import { SCAN_KEYS_MAX } from "../../testing/load/mix.js";
 import { type Histogram, PERCENTILES } from "../../testing/load/report.js";
 import type { Curve } from "../../web/parts/tail.js";
 import { counted, figure, grouped } from "../output/terminal.js";
 import { FAULT_TEXTS } from "./own-cluster.js";
-import { NEVER } from "./settings.js";
+import { FITTED_RATES, NEVER } from "./settings.js";
 import type { CurvePanel } from "./svg.js";
 import type { BenchResult, Figures } from "./verdict.js";
 
@@ -40,7 +41,7 @@ export function sideNames({ settings }: BenchResult): string[] {
 
 /** The settings of the run, in one line for each subject. */
 export function settingLines(result: BenchResult): Array<readonly [subject: string, text: string]> {
-  const { settings, setup, isComplete } = result;
+  const { settings, setup, isComplete, fitted } = result;
   const { rate, seconds, warmUpSeconds, readShare, keys, valueBytes, distribution, bucket, policies, fault } = settings;
   const { read = "the bucket's level", write = "the bucket's level" } = levelsOf(result);
   const reads = `${settings.reads === undefined ? "reads" : KIND_TEXTS[settings.reads]} at ${read}`;
@@ -51,11 +52,18 @@ export function settingLines(result: BenchResult): Array<readonly [subject: stri
   const via = setup.via === "client" ? "through MurmurClient" : "plain HTTP";
   return [
     ["load", `${mix}${settings.inSessions ? ", in sessions" : ""}, ${grouped(rate)} a second, ${via}`],
+    ...(fitted === undefined ? [] : [["rate", fittedText(fitted)] as const]),
     ["hedging", `${hedging}; ${time}; ${isComplete ? "the run was complete" : "stopped early"}`],
     ["cluster", clusterText(result)],
     ...(fault === undefined ? [] : [["fault", FAULT_TEXTS[fault]] as const]),
     ["data", `${counted(keys, "key")} of ${counted(valueBytes, "byte")} in the bucket ${bucket}, ${distribution}`],
   ];
+}
+
+function fittedText({ rate, idlePercent }: Trial): string {
+  if (idlePercent === undefined) return "a guess, because the system does not tell how busy its cores are";
+  const aim = `chosen from ${FITTED_RATES.least} to ${grouped(FITTED_RATES.most)} to keep half of the CPU time idle`;
+  return `${aim}; a trial of ${grouped(rate)} a second left ${idlePercent.toFixed(0)} %`;
 }
 
 function clusterText({ setup: { urls, via, replication, source } }: BenchResult): string {

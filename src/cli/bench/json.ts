@@ -23,6 +23,7 @@ export function resultJson(result: BenchResult): object {
     readShare,
     consistency: levels.read ?? "default",
     rate,
+    fitted: result.fitted,
     seconds,
     warmUpSeconds,
     levels,

@@ -2,6 +2,8 @@
  * One run of the bench: finds or starts the cluster, writes the keys, warms up, and measures all sides on one schedule.
  */
 import { randomInt } from "node:crypto";
+import { fitRate, type Trial } from "../../testing/load/fit-rate.js";
+import { idlePercentOf } from "../../testing/load/machine-time.js";
 import { type LoadPlan, type Side, TURN_MS, type Turn } from "../../testing/load/plan.js";
 import { LoadProcess } from "../../testing/load/process.js";
 import { allErrors, type LoadProgress, type LoadReport } from "../../testing/load/report.js";
@@ -11,7 +13,7 @@ import type { ClusterOptions } from "../connection/cluster.js";
 import { failure } from "../exit.js";
 import { counted, grouped } from "../output/terminal.js";
 import { disturb } from "./own-cluster.js";
-import { type Settings, turnsOf } from "./settings.js";
+import { FITTED_RATES, type Settings, turnsOf, withFittedRate } from "./settings.js";
 import { type BenchTarget, ownTarget, runningTarget, type Setup, tryRequests } from "./target.js";
 
 export interface Measurement {
@@ -27,8 +29,8 @@ export interface Measurement {
    * tell.
    */
   readonly clusterCounts: HedgeCounts | undefined;
-  /** The reads a second that a cluster of the command's own served at most, while it warmed up. */
-  readonly mostPerSecond: number | undefined;
+  /** The trial that has decided the rate, if the rate was fitted to the machine. */
+  readonly fitted: Trial | undefined;
 }
 
 /** Receives the progress of a run, and can end it. */
@@ -48,6 +50,8 @@ const TIMEOUT_MS = 10_000;
 const START_EXPECTED_MS = 30_000;
 /** Nodes need some milliseconds for their metrics, so these are read before the measurement begins. */
 const SCRAPE_AHEAD_MS = 400;
+/** In the first second of a trial the client connects, so that second does not count. */
+const TRIAL_TURNS: readonly Turn[] = [undefined, 0, 0].map((round) => ({ side: 0, round }));
 
 export async function measure(settings: Settings, options: ClusterOptions, watcher: Watcher): Promise<Measurement> {
   let target: BenchTarget | undefined;
@@ -104,12 +108,15 @@ class Run {
   }
 
   async finish(): Promise<Measurement> {
-    const { settings, target, watcher } = this;
+    const { target, watcher } = this;
     watcher.signal.throwIfAborted();
-    await tryRequests(target, settings);
+    await tryRequests(target, this.settings);
     await this.fill();
     const mostPerSecond = target.own === undefined ? undefined : await this.warmNewNodes();
-    const { reports, countsBefore } = await this.runSchedule();
+    const fitted = this.settings.fitsRate ? await this.findRate(mostPerSecond) : undefined;
+    const settings = fitted === undefined ? this.settings : withFittedRate(this.settings, fitted.rate);
+
+    const { reports, countsBefore } = await this.runSchedule(settings);
     const isComplete = !watcher.signal.aborted;
     const sides = reports.slice(0, -1);
     if (sides.every(({ seconds }) => seconds === 0)) watcher.signal.throwIfAborted();
@@ -122,7 +129,7 @@ class Run {
       floor: reports.at(-1) as LoadReport,
       isComplete,
       clusterCounts,
-      mostPerSecond,
+      fitted,
     };
   }
 
@@ -159,8 +166,24 @@ class Run {
     return reports.reduce((sum, { answered }) => sum + answered, 0);
   }
 
-  private async runSchedule() {
-    const { settings, target, policies } = this;
+  /** The trials begin well below the cluster's capacity, so that none leaves a backlog. */
+  private findRate(mostPerSecond = Infinity): Promise<Trial> {
+    return fitRate({ ...FITTED_RATES, first: mostPerSecond / 2 }, async (perSecond) => {
+      const plan: LoadPlan = {
+        ...this.base,
+        sides: this.policies.slice(-1),
+        turns: TRIAL_TURNS,
+        arrivals: { kind: "poisson", perSecond },
+        lastingMs: TRIAL_TURNS.length * TURN_MS,
+      };
+      const phase = `trying ${grouped(perSecond)} a second`;
+      const [report] = await this.run(plan, ({ elapsedMs }) => [elapsedMs / plan.lastingMs, phase]);
+      return report && idlePercentOf(report.machineTime);
+    });
+  }
+
+  private async runSchedule(settings: Settings) {
+    const { target, policies } = this;
     const turns = turnsOf(settings, new SeededRandom(this.base.seed).fork("turns"));
     const plan: LoadPlan = {
       ...this.base,
@@ -174,7 +197,7 @@ class Run {
     const ending = new AbortController();
     let countsBefore: Promise<HedgeCounts | undefined> | undefined;
     let disturbing: Promise<unknown> | undefined;
-    this.watcher.onStep(`measuring for ${turns.length} s, warm-up and the floor of this machine included`);
+    this.watcher.onStep(`measuring for ${turns.length} s at ${grouped(settings.rate)}/s, warm-up and floor included`);
     try {
       const reports = await this.run(plan, ({ elapsedMs }) => {
         if (target.own !== undefined) {

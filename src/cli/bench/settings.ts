@@ -12,8 +12,8 @@ import { usage } from "../exit.js";
 export type Fault = "stall" | "late" | "none";
 
 export interface BenchOptions extends ClusterOptions {
-  readonly rate: string;
-  readonly seconds: string;
+  readonly rate?: string;
+  readonly seconds?: string;
   readonly warmUp?: string;
   readonly mix: string;
   readonly keys: string;
@@ -35,6 +35,9 @@ export interface Settings extends Mix {
   readonly rate: number;
   /** How long each hedging policy is measured. */
   readonly seconds: number;
+  /** Whether the run replaces `rate`, and `seconds`, by what suits the machine. */
+  readonly fitsRate: boolean;
+  readonly fitsSeconds: boolean;
   readonly warmUpSeconds: number;
   readonly keys: number;
   readonly distribution: Distribution;
@@ -51,6 +54,9 @@ export interface Settings extends Mix {
 }
 
 export const NEVER = "never";
+
+/** Below the least rate, the reads for a p99.9 would take too long. */
+export const FITTED_RATES = { least: 100, most: 1000 } as const;
 
 const RATE_MAX = 100_000;
 const SECONDS_MAX = 86_400;
@@ -75,11 +81,14 @@ export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = pr
   if (session && mix.reads === "scan") throw usage("--session: a session has no scans; name another --mix");
   if (session && options.node !== undefined)
     throw usage("--session needs MurmurClient, and --node sends plain HTTP; name the cluster with --config");
-  const seconds = countOf("--seconds", options.seconds, SECONDS_MAX);
+  const seconds = countOf("--seconds", options.seconds ?? "20", SECONDS_MAX);
   const ownWarmUp = warmUp === undefined || warmUp === "0" ? 0 : countOf("--warm-up", warmUp, SECONDS_MAX);
+  const fitsRate = compare === true && fault !== undefined && options.rate === undefined;
   return {
-    rate: countOf("--rate", options.rate, RATE_MAX),
+    rate: countOf("--rate", options.rate ?? "1000", RATE_MAX),
     seconds,
+    fitsRate,
+    fitsSeconds: fitsRate && options.seconds === undefined,
     warmUpSeconds: warmUp === undefined ? Math.min(WARM_UP_SECONDS, seconds) : ownWarmUp,
     ...mix,
     keys: countOf("--keys", options.keys, KEYS_MAX),
@@ -94,6 +103,11 @@ export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = pr
   };
 }
 
+export function withFittedRate(settings: Settings, rate: number): Settings {
+  const neededSeconds = settings.fitsSeconds ? secondsFor(0.999, rate * settings.readShare) : 0;
+  return { ...settings, rate, seconds: Math.max(settings.seconds, neededSeconds) };
+}
+
 /**
  * The turns of a run. The sides are the policies, and after them the floor.
  *
@@ -101,7 +115,10 @@ export function settingsOf(options: BenchOptions, platform: NodeJS.Platform = pr
  * the command's own, the floor is in every round: it has to show what else this machine did meanwhile. A running cluster
  * gets its load without a gap, in which it could catch up; the floor comes before and after.
  */
-export function turnsOf({ policies, seconds, warmUpSeconds, rate, fault }: Settings, random: Random): Turn[] {
+export function turnsOf(
+  { policies, seconds, warmUpSeconds, rate, fault, fitsSeconds }: Settings,
+  random: Random,
+): Turn[] {
   const floor = policies.length;
   const sides = [...policies.keys()];
   const rounds = Math.min(ROUNDS_MAX, seconds);
@@ -111,10 +128,13 @@ export function turnsOf({ policies, seconds, warmUpSeconds, rate, fault }: Setti
       Math.ceil(inAll / some.length),
       some.map((side) => ({ side, round: undefined })),
     );
+  const roundAt = (second: number) => Math.floor((second * rounds) / seconds);
   const measured = (some: readonly number[]) =>
-    Array.from({ length: seconds }, (_, second) =>
-      shuffled(random, some).map((side) => ({ side, round: Math.floor((second * rounds) / seconds) })),
-    ).flat();
+    Array.from({ length: seconds }, (_, second) => {
+      // A run that a slow machine has made longer saves time with a single turn of the floor in each round.
+      const skipsFloor = fitsSeconds && roundAt(second) === roundAt(second - 1);
+      return shuffled(random, skipsFloor ? sides : some).map((side) => ({ side, round: roundAt(second) }));
+    }).flat();
   if (fault !== undefined) return [...warmUp([floor, ...sides], warmUpSeconds), ...measured([...sides, floor])];
   const floorSeconds = Math.min(seconds, FLOOR_SECONDS_MAX, secondsFor(0.999, rate));
   return [

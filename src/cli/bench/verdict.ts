@@ -3,6 +3,8 @@
  * difference only if the run was sound and the spread of the ratio does not include 1.
  */
 
+import { IDLE_PERCENT_TARGET } from "../../testing/load/fit-rate.js";
+import { idlePercentOf } from "../../testing/load/machine-time.js";
 import { type Ratio, ROUNDS_MIN, ratioOf } from "../../testing/load/ratio.js";
 import {
   allErrors,
@@ -20,14 +22,12 @@ import { NEVER, secondsFor } from "./settings.js";
 /** With a larger share of failed requests, the run has failed. */
 const FAILED_SHARE_MAX = 0.01;
 /** With a smaller share of its requests answered in time, the rate was not reached. */
-const REACHED_SHARE_MIN = 0.9;
+export const REACHED_SHARE_MIN = 0.9;
 /** A machine is too busy if one in a hundred of the floor's bytes, or of the generator's requests, waits this long. */
-const BUSY_MS = 25;
+export const BUSY_MS = 25;
 /** With less idle CPU time, requests wait for the cores so often that the tail is theirs. */
-const IDLE_PERCENT_MIN = 30;
-/** The advised rate would leave about this much idle. */
-const IDLE_PERCENT_ADVISED = 50;
-const STOLEN_PERCENT_MAX = 5;
+export const IDLE_PERCENT_MIN = 30;
+export const STOLEN_PERCENT_MAX = 5;
 const TAIL = 0.999;
 
 /** The percentiles that a sentence can be about, the highest first. */
@@ -88,8 +88,7 @@ export function judged(measurement: Measurement): BenchResult {
 function figuresOf(report: LoadReport): Figures {
   const errors = allErrors([report]);
   const reads = merged(report.readRounds);
-  const { all, idle, stolen } = report.machineTime;
-  const percentOf = (time: number | undefined) => (time === undefined || all <= 0 ? undefined : (100 * time) / all);
+  const { all, stolen } = report.machineTime;
   return {
     report,
     reads,
@@ -99,8 +98,8 @@ function figuresOf(report: LoadReport): Figures {
     perSecond: report.answered / Math.max(0.001, report.seconds),
     extraPercent: (100 * (report.nodeHedges + report.clientHedges)) / Math.max(1, reads.count),
     waitedMs: merged([report.waits]).quantile(0.99),
-    idlePercent: percentOf(idle),
-    stolenPercent: percentOf(stolen),
+    idlePercent: idlePercentOf(report.machineTime),
+    stolenPercent: stolen === undefined || all <= 0 ? undefined : (100 * stolen) / all,
   };
 }
 
@@ -146,7 +145,7 @@ function remarksOn({ settings, setup, sides }: Measurement, figures: readonly Fi
   }
   const idlePercent = Math.min(...figures.map((side) => side.idlePercent ?? 100));
   if (idlePercent < IDLE_PERCENT_MIN) {
-    const advised = Math.max(1, Number(((rate * (100 - IDLE_PERCENT_ADVISED)) / (100 - idlePercent)).toPrecision(1)));
+    const advised = Math.max(1, Number(((rate * (100 - IDLE_PERCENT_TARGET)) / (100 - idlePercent)).toPrecision(1)));
     const cause = `only ${idlePercent.toFixed(0)} % of the CPU time was idle, so requests have waited for the cores`;
     remarks.push(`${cause}: end other programs, or lower the rate, as with --rate ${advised}`);
   }
