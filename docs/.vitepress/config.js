@@ -105,7 +105,7 @@ export default defineConfig({
     ],
     sidebar: sidebar(),
     outline: [2, 3],
-    socialLinks: GITHUB_REPOSITORY ? [{ icon: 'github', link: `https://github.com/${GITHUB_REPOSITORY}` }] : [],
+    socialLinks: GITHUB_REPOSITORY && [{ icon: 'github', link: `https://github.com/${GITHUB_REPOSITORY}` }],
     search: {
       provider: 'local',
       options: {
