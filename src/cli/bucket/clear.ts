@@ -47,16 +47,8 @@ export async function clearBucket(bucket: string, options: ClearOptions): Promis
     await confirm(`Delete all keys of the bucket ${bucket} in the cluster ${shown(status.cluster)}, for good?`);
   const settings = bucketSettingsIn(status, bucket);
   // The listing decides whether a key is gone, so it has the level of the deletes too.
-  const byDefault = hasMajorityWrites(settings) ? atLeastQuorum(status, bucket, ["read", "write"]) : "ALL";
-  const level = options.consistency ?? byDefault;
-  // The deletes of an agreed bucket need a majority at any level, so a weaker listing would only miss keys.
-  const isTooWeak = settings.writes === "agreed" && isBelowQuorum(level, settings);
-  const clearing = new Clearing(
-    new PatientRequests(cluster),
-    bucket,
-    settings.type === "row",
-    isTooWeak ? "QUORUM" : level,
-  );
+  const level = wholeBucketLevel(status, bucket, options.consistency);
+  const clearing = new Clearing(new PatientRequests(cluster), bucket, settings.type === "row", level);
   const line = new ProgressLine(() => ({ share: clearing.share, text: `${counted(clearing.deleted, "key")} deleted` }));
   try {
     await clearing.run().finally(() => line.end());
@@ -84,15 +76,23 @@ export async function clearBucket(bucket: string, options: ClearOptions): Promis
 }
 
 /** Asks the question, and ends the command unless the answer is yes. */
-export async function confirm(question: string): Promise<void> {
+export async function confirm(question: string, verb = "deleted"): Promise<void> {
   const { stdin, stderr } = invocation();
   stderr.write(`${question} [y/N] `);
   const lines = createInterface({ input: stdin });
   const { value: answer } = (await lines[Symbol.asyncIterator]().next()) as { value: string | undefined };
   lines.close();
   if (!stdin.isTTY || answer === undefined) stderr.write("\n");
-  if (answer === undefined) throw usage("nothing was deleted, because no answer came; in a script, give --yes");
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandFailure(EXIT.failure, "nothing was deleted");
+  if (answer === undefined) throw usage(`nothing was ${verb}, because no answer came; in a script, give --yes`);
+  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandFailure(EXIT.failure, `nothing was ${verb}`);
+}
+
+/** The level of a command that must find every acknowledged write of a bucket, and replace it. */
+export function wholeBucketLevel(status: ClusterStatus, bucket: string, given: string | undefined): string {
+  const settings = bucketSettingsIn(status, bucket);
+  const level = given ?? (hasMajorityWrites(settings) ? atLeastQuorum(status, bucket, ["read", "write"]) : "ALL");
+  // The writes of an agreed bucket need a majority at any level, so a weaker listing would only miss keys.
+  return settings.writes === "agreed" && isBelowQuorum(level, settings) ? "QUORUM" : level;
 }
 
 /** Whether a listing at QUORUM sees every write that was acknowledged at the bucket's consistency level. */

@@ -1,19 +1,28 @@
 /**
- * Declares `murmur bucket create`, `list`, `set` and `clear`.
+ * Declares `murmur bucket create`, `list`, `set`, `clear`, `drop` and `rewind`.
  */
 import type { Command } from "commander";
 import { declare, type OnExit, withClusterOptions } from "../options.js";
 
 const HEDGE = ["--hedge <policy>", "when a slow read goes to one more replica, such as p95, 10ms or never"] as const;
 const HEDGE_BUDGET = ["--hedge-budget <percent>", "the most additional reads, in percent of all reads"] as const;
+const LEVEL = [
+  "--consistency <level>",
+  "how many replicas must answer (default: the bucket's levels, but at least QUORUM; ALL if its writes need no majority)",
+] as const;
 
 export function addBucketCommands(program: Command, onExit: OnExit): void {
-  const bucket = declare(program, "bucket", "create, list, change, empty or drop buckets, while the cluster runs", [
-    "murmur bucket create orders --type set",
-    "murmur bucket list",
-    "murmur bucket set sessions --ttl 1h",
-    "murmur bucket clear sessions",
-  ]).helpCommand(false);
+  const bucket = declare(
+    program,
+    "bucket",
+    "create, list, change, empty, drop or rewind buckets, while the cluster runs",
+    [
+      "murmur bucket create orders --type set",
+      "murmur bucket list",
+      "murmur bucket set sessions --ttl 1h",
+      "murmur bucket clear sessions",
+    ],
+  ).helpCommand(false);
   const create = declare(bucket, "create", "create a bucket, with the settings that cluster.yaml has for buckets", [
     "murmur bucket create orders --type set",
     "murmur bucket create locks --writes agreed",
@@ -42,14 +51,31 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
   ])
     .argument("<name>")
     .option("-y, --yes", "do not ask")
-    .option(
-      "--consistency <level>",
-      "how many replicas must answer (default: the bucket's levels, but at least QUORUM; ALL if its writes need no majority)",
-    );
+    .option(...LEVEL);
   withClusterOptions(clear).action(async (name, options) =>
     onExit(await (await import("./clear.js")).clearBucket(name, options)),
   );
   addDrop(bucket, onExit);
+  addRewind(bucket, onExit);
+}
+
+function addRewind(bucket: Command, onExit: OnExit): void {
+  const rewind = declare(bucket, "rewind", "put a bucket back as it was, after a question; also after a drop", [
+    "murmur bucket rewind orders --from-backup /backup/shop --at 2026-12-20 --dry-run",
+    "murmur bucket rewind orders --from-backup /backup/shop --into old-orders",
+  ])
+    .argument("<name>")
+    .requiredOption("--from-backup <dir>", "a folder of murmur backup, with the backups of all hosts")
+    .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
+    .option("--into <bucket>", "write into this bucket, which is created if it is missing")
+    .option("--prefix <text>", "only the keys that begin with this text")
+    .option("--dry-run", "print and count the differences, and change nothing")
+    .option("--no-undo", "write although neither the archive nor a fresh backup has the present values")
+    .option("-y, --yes", "do not ask")
+    .option(...LEVEL);
+  withClusterOptions(rewind).action(async (name, options) =>
+    onExit(await (await import("../rewind/rewind.js")).rewindBucket(name, options)),
+  );
 }
 
 function addDrop(bucket: Command, onExit: OnExit): void {

@@ -36,10 +36,10 @@ export class PatientRequests {
     }
   }
 
-  keys(bucket: string, after: string | undefined, level: string | undefined): Promise<KeyPageAnswer> {
+  keys(bucket: string, after: string | undefined, level: string | undefined, prefix?: string): Promise<KeyPageAnswer> {
     const path = `/v1/buckets/${bucket}/keys`;
     return this.ask(
-      (items) => ({ method: "GET", path, query: { limit: String(items), after, r: level } }),
+      (items) => ({ method: "GET", path, query: { limit: String(items), after, prefix, r: level } }),
       "listKeysMax",
     );
   }

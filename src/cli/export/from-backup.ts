@@ -54,7 +54,7 @@ const PAGE_BYTES = 256 * 1024;
 const PAGE_MS = 200;
 const KEYS_NAMED_MAX = 5;
 
-export function backupSource(name: string, dir: string, options: BackupOptions): ExportSource {
+export function backupSource(name: string, dir: string, options: BackupOptions): BackupSource {
   const { at, force = false, output } = options;
   const until = timeOf(at);
   if (output !== undefined && existsSync(join(dirname(output), "backup.json"))) {
@@ -76,16 +76,16 @@ function warnOfLoss(sentence: string): void {
 
 function refuseLoss(sentence: string): never {
   const remedy =
-    "copy the backups of all hosts into the folder, or choose another time with --at; --force exports what is there";
+    "copy the backups of all hosts into the folder, or choose another time with --at; export --force writes what is there";
   throw failure(`${sentence}\n${remedy}`);
 }
 
-class BackupSource implements ExportSource {
+export class BackupSource implements ExportSource {
   readonly cluster: string;
   readonly backup: string;
   readonly type: string;
-  private readonly coverage: Coverage;
-  private readonly bucket: BackedUpBucket;
+  readonly coverage: Coverage;
+  readonly bucket: BackedUpBucket;
   private readonly rows: MergedRows;
   private expired = 0;
   /** The records that only stale parts vouch for: their number, the first of their keys, and the nodes of the parts. */

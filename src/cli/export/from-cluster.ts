@@ -103,9 +103,9 @@ async function* pagesOf(reader: BucketReader, after: string | undefined): AsyncG
     // round.
     if (next !== null) page = reader.keys(next);
     page.catch(() => {});
-    for await (const item of reader.writes(keys, keys64, position.cell)) {
+    for await (const item of reader.addresses(keys, keys64, position.cell)) {
       if ("nextCell" in item) yield { after: textOfPosition({ page: position.page, cell: item.nextCell }), share };
-      else yield item;
+      else yield* reader.read(item);
     }
     const last = keys.at(-1);
     if (last !== undefined) share = shareBefore(last);
@@ -117,11 +117,11 @@ async function* pagesOf(reader: BucketReader, after: string | undefined): AsyncG
 }
 
 /** The share of all keys that comes before this one. It is an estimate, because tokens are spread evenly. */
-function shareBefore(key: string): number {
+export function shareBefore(key: string): number {
   return Number(BigInt.asUintN(64, tokenOf(utf8(key)) + 2n ** 63n)) / 2 ** 64;
 }
 
-interface Address {
+export interface Address {
   readonly bucket: string;
   /** The key if it is text. Otherwise `key64` has it. */
   readonly key?: string;
@@ -130,10 +130,10 @@ interface Address {
 }
 
 /** Reads a bucket page by page. */
-class BucketReader {
+export class BucketReader {
   private readonly requests: PatientRequests;
   private readonly hasCells: boolean;
-  private readonly type: string;
+  readonly type: string;
 
   constructor(
     cluster: Cluster,
@@ -146,26 +146,25 @@ class BucketReader {
     this.type = this.hasCells ? (cells ?? "") : type;
   }
 
-  keys(after: string | undefined): Promise<KeyPageAnswer> {
-    return this.requests.keys(this.bucket, after, this.level);
+  keys(after: string | undefined, prefix?: string): Promise<KeyPageAnswer> {
+    return this.requests.keys(this.bucket, after, this.level, prefix);
   }
 
-  /** The writes of these keys, without those before the cell `begin`. Between two pages of a row it names the next cell. */
-  async *writes(
+  /** The addresses of these keys or their cells, from the cell `begin` on. Between two pages of a row it names the next cell. */
+  async *addresses(
     keys: readonly string[],
     keys64: readonly string[],
     begin: NextCell | undefined,
-  ): AsyncGenerator<Write | { readonly nextCell: NextCell }> {
+  ): AsyncGenerator<Address[] | { readonly nextCell: NextCell }> {
     const { bucket } = this;
-    yield* this.read(keys64.map((key64) => ({ bucket, key64 })));
-    if (!this.hasCells) yield* this.read(keys.map((key) => ({ bucket, key })));
+    if (!this.hasCells) yield [...keys64.map((key64) => ({ bucket, key64 })), ...keys.map((key) => ({ bucket, key }))];
     for (let first = 0; first < keys.length && this.hasCells; first += ROWS_AT_ONCE) {
       const some = keys.slice(first, first + ROWS_AT_ONCE);
       const pages = await Promise.all(some.map((key) => this.cells(key, key === begin?.key ? begin.sort : undefined)));
       for (const [index, key] of some.entries()) {
         let page = pages[index] as Awaited<ReturnType<BucketReader["cells"]>>;
         for (;;) {
-          yield* this.read(page.cells.map(({ sort }) => ({ bucket, key, sort })));
+          yield page.cells.map(({ sort }) => ({ bucket, key, sort }));
           if (page.next === null) break;
           yield { nextCell: { key, sort: page.next } };
           page = await this.cells(key, page.next);
@@ -182,6 +181,13 @@ class BucketReader {
   }
 
   async *read(addresses: readonly Address[]): AsyncGenerator<Write> {
+    for await (const { writes } of this.readEach(addresses)) yield* writes;
+  }
+
+  /** Yields what each address holds, in any order. */
+  async *readEach(
+    addresses: readonly Address[],
+  ): AsyncGenerator<{ address: Address; writes: Write[]; context: string | undefined }> {
     let left = addresses;
     while (left.length > 0) {
       const request = (items: number) =>
@@ -192,7 +198,7 @@ class BucketReader {
         const address = left[index] as Address;
         // Values that did not fit into the answer, and keys whose owners were too slow, are read with the next ones.
         if (result.status === 413 || result.status >= 500) again.push(address);
-        else yield* writesOf(address, result, this.type);
+        else yield { address, writes: [...writesOf(address, result, this.type)], context: result.context };
       }
       if (again.length === results.length) {
         const { code, detail } = results[0] as ItemAnswer;

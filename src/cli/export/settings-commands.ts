@@ -11,7 +11,7 @@ import type { Definition } from "../../server/dynamodb/tables/definition.js";
 import { creationOf } from "../../server/dynamodb/tables/description.js";
 import { inertRequestsOf } from "../../server/dynamodb/tables/stand-in.js";
 import type { ClusterOptions } from "../connection/cluster.js";
-import { commandLine, say, shellWord } from "../output/terminal.js";
+import { commandLine, say, shellWord, type WordedOptions } from "../output/terminal.js";
 
 type Settings = BucketReport["settings"];
 
@@ -26,8 +26,13 @@ const INDEX_PREFIX = "indexes.";
 /** Without an endpoint, the AWS CLI would create the table at Amazon. So the shell refuses the command. */
 const AWS_ENDPOINT = `--endpoint-url "\${AWS_ENDPOINT_URL_DYNAMODB:?}"`;
 
-export function sayBucketCommands(bucket: string, known: BucketSettings, { config, node }: ClusterOptions): void {
-  const { settings, defaults, mergeFile } = known;
+export type BucketCommand = readonly [name: string, words: readonly string[], options: WordedOptions];
+
+export function bucketCommands(
+  bucket: string,
+  { settings, defaults }: BucketSettings,
+  { config, node }: ClusterOptions,
+): BucketCommand[] {
   const agreed = settings.writes !== undefined;
   // An override is set again after the creation. So a reset, and a program that creates the bucket, find what they did before.
   const created = (name: string): string | undefined => settings[name]?.insteadOf ?? settings[name]?.value;
@@ -35,35 +40,40 @@ export function sayBucketCommands(bucket: string, known: BucketSettings, { confi
     const isOwn = name !== "replication" && ["file", "created"].includes(settings[name]?.origin ?? "");
     return isOwn || created(name) !== defaults[name]?.value ? created(name) : undefined;
   };
-  say(`before an import into a dropped bucket or another cluster, these commands give ${bucket} its settings:`);
-  say(
-    commandLine("bucket create", [bucket], {
-      type: created("type"),
-      cells: created("cells"),
-      writes: created("writes"),
-      replication: unlessInherited("replication"),
-      read: agreed ? undefined : unlessInherited("read"),
-      write: agreed ? undefined : unlessInherited("write"),
-      hedge: unlessInherited("hedge"),
-      "hedge-budget": unlessInherited("hedgeBudget"),
-      ttl: created("ttl") === NO_TTL ? undefined : created("ttl"),
-      coalesce: created("coalesce"),
-      "client-stamps": settings.clientStamps !== undefined,
-      feed: settings.feed !== undefined,
-      config,
-      node,
-    }),
-  );
+  const creation = {
+    type: created("type"),
+    cells: created("cells"),
+    writes: created("writes"),
+    replication: unlessInherited("replication"),
+    read: agreed ? undefined : unlessInherited("read"),
+    write: agreed ? undefined : unlessInherited("write"),
+    hedge: unlessInherited("hedge"),
+    "hedge-budget": unlessInherited("hedgeBudget"),
+    ttl: created("ttl") === NO_TTL ? undefined : created("ttl"),
+    coalesce: created("coalesce"),
+    "client-stamps": settings.clientStamps !== undefined,
+    feed: settings.feed !== undefined,
+  };
+  const commands: BucketCommand[] = [["bucket create", [bucket], { ...creation, config, node }]];
   const overrides = CHANGEABLE.filter((name) => settings[name]?.insteadOf !== undefined).map((name) => [
     name === "hedgeBudget" ? "hedge-budget" : name,
     settings[name]?.value,
   ]);
-  if (overrides.length > 0)
-    say(commandLine("bucket set", [bucket], { ...Object.fromEntries(overrides), config, node }));
+  if (overrides.length > 0) commands.push(["bucket set", [bucket], { ...Object.fromEntries(overrides), config, node }]);
   for (const [key, { value }] of Object.entries(settings)) {
     if (key.startsWith(INDEX_PREFIX))
-      say(commandLine("index create", [bucket, key.slice(INDEX_PREFIX.length), value], { config, node }));
+      commands.push(["index create", [bucket, key.slice(INDEX_PREFIX.length), value], { config, node }]);
   }
+  return commands;
+}
+
+export function sayBucketCommands(bucket: string, known: BucketSettings, options: ClusterOptions): void {
+  say(`before an import into a dropped bucket or another cluster, these commands give ${bucket} its settings:`);
+  for (const command of bucketCommands(bucket, known, options)) say(commandLine(...command));
+  sayMergeFunction(bucket, known);
+}
+
+export function sayMergeFunction(bucket: string, { settings, mergeFile }: BucketSettings): void {
   if (settings.merge === undefined) return;
   const line = mergeFile === undefined ? "the same `merge`" : `\`merge: ${JSON.stringify(mergeFile)}\``;
   say(`no command sets its merge function: ${bucket} needs an entry in cluster.yaml with its type and ${line}`);

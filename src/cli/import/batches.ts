@@ -105,7 +105,7 @@ class OpenBatch {
 }
 
 /** Whether a write that is sent twice would count twice. */
-function needsIdempotencyKey(type: string, { content }: Write): boolean {
+export function needsIdempotencyKey(type: string, { content }: Write): boolean {
   if (type === "map") return "op" in content && content.op.includes('"counters"');
   return type === "siblings" || type === "counter";
 }

@@ -12,8 +12,6 @@ import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { existsSync } from "node:fs";
 import type { ClusterStatus } from "../../api/reports/reports.js";
-import { JsonOp, KEY64 } from "../../client/batch.js";
-import { EXPIRY_MS_MIN } from "../../client/expiry.js";
 import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { LEVEL_NAMES } from "../../core/config/limits.js";
 import { parseDurationMs } from "../../util/text.js";
@@ -22,14 +20,13 @@ import { bucketSettingsIn } from "../connection/bucket-names.js";
 import { askJson, type Cluster, type ClusterOptions, openCluster } from "../connection/cluster.js";
 import { atLeastQuorum } from "../connection/default-level.js";
 import { CommandFailure, EXIT, type ExitCode, onStopSignals, usage } from "../exit.js";
-import type { Write } from "../export/exported.js";
 import { inOneLine } from "../output/one-line.js";
 import { counted, grouped, ProgressLine, print, printJson, say, shown } from "../output/terminal.js";
 import { type Batch, type BatchPlan, batchesOf, idOf, type Rejected } from "./batches.js";
 import { parseTypes } from "./column-types.js";
 import { refuseIfDropped } from "./dropped-bucket.js";
 import { Forecast } from "./forecast.js";
-import { checkedForOldNodes, neverExpires } from "./lasting-values.js";
+import { checkedForOldNodes } from "./lasting-values.js";
 import {
   type Checkpoint,
   expectCheckpointOrNothing,
@@ -43,7 +40,7 @@ import {
 import { CHANGED, type ImportRecord, type RecordOptions, recordsOf } from "./records.js";
 import { RejectedFile } from "./rejected-file.js";
 import { SeenKeys } from "./replaced.js";
-import { type Item, Sender } from "./sender.js";
+import { itemOf, Sender } from "./sender.js";
 import { canBeReadTwice, checkFile, openSource, STDIN } from "./source.js";
 import { surveyColumns } from "./survey.js";
 import { sortedBatchesOf, windowFor } from "./windows.js";
@@ -193,20 +190,6 @@ class ImportRun {
       this.stop(new CommandFailure(EXIT.failure, `the first ${FAILED_AT_START_MAX} records all failed`));
     }
   }
-}
-
-/** A write of a batch. Values are bytes and changes are JSON text, so that their numbers keep their digits. */
-function itemOf(
-  { bucket, hasTtl, ttl: given }: ImportPlan,
-  { key, key64, sort, content }: Write,
-  idempotencyKey: string | undefined,
-): Item {
-  if ("op" in content) return { bucket, key, sort, idempotencyKey, op: new JsonOp(content.op) as object };
-  const { value, contentType, expiresAt } = content;
-  const lasting = hasTtl && neverExpires(content) ? NO_TTL : undefined;
-  const isDated = given === undefined && expiresAt !== undefined;
-  const expiry = isDated ? { expiresAt: Math.max(EXPIRY_MS_MIN, Date.parse(expiresAt)) } : { ttl: given ?? lasting };
-  return { bucket, key, [KEY64]: key64, sort, idempotencyKey, value, contentType, ...expiry };
 }
 
 function asFailure(error: unknown): CommandFailure {

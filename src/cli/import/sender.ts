@@ -1,5 +1,5 @@
 /**
- * Sends the batches of an import through the client library, which chooses the nodes.
+ * Sends the batches of an import or a rewind through the client library, which chooses the nodes.
  *
  * A write may be sent again, because it stores the same value or has an idempotency key. The library gives up after one
  * call's time, and an import must outlast a restart of the cluster. So what has failed for a reason outside the record is
@@ -7,16 +7,44 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { BinaryKey } from "../../client/batch.js";
-import { type BatchChange, type BatchPut, type MurmurClient, MurmurError } from "../../client/client.js";
+import { type BinaryKey, JsonOp, KEY64 } from "../../client/batch.js";
+import {
+  type BatchChange,
+  type BatchDelete,
+  type BatchPut,
+  type MurmurClient,
+  MurmurError,
+} from "../../client/client.js";
+import { EXPIRY_MS_MIN } from "../../client/expiry.js";
+import { NO_TTL } from "../../core/config/bucket-overrides.js";
 import { equalJitterMs } from "../../util/backoff.js";
 import type { Cluster } from "../connection/cluster.js";
 import { EXPECTATION_FAILED, OtherCluster } from "../connection/expected-cluster.js";
 import { clientOf, commandFailureOf } from "../connection/library.js";
 import { CommandFailure, EXIT } from "../exit.js";
+import type { Write } from "../export/exported.js";
 import { droppedFailure } from "./dropped-bucket.js";
+import { neverExpires } from "./lasting-values.js";
 
-export type Item = (BatchPut | BatchChange) & BinaryKey;
+export type Item = (BatchPut | BatchDelete | BatchChange) & BinaryKey;
+
+/** A write of a batch. Values are bytes and changes are JSON text, so that their numbers keep their digits. */
+export function itemOf(
+  {
+    bucket,
+    hasTtl,
+    ttl: given,
+  }: { readonly bucket: string; readonly hasTtl: boolean; readonly ttl?: string | undefined },
+  { key, key64, sort, content }: Write,
+  idempotencyKey: string | undefined,
+): Item {
+  if ("op" in content) return { bucket, key, sort, idempotencyKey, op: new JsonOp(content.op) as object };
+  const { value, contentType, expiresAt } = content;
+  const lasting = hasTtl && neverExpires(content) ? NO_TTL : undefined;
+  const isDated = given === undefined && expiresAt !== undefined;
+  const expiry = isDated ? { expiresAt: Math.max(EXPIRY_MS_MIN, Date.parse(expiresAt)) } : { ttl: given ?? lasting };
+  return { bucket, key, [KEY64]: key64, sort, idempotencyKey, value, contentType, ...expiry };
+}
 
 /** Why the cluster will never accept a record, or undefined if the record is stored. */
 type Refusal = string | undefined;
@@ -29,7 +57,7 @@ const CALL_MS_MAX = 10_000;
  * The statuses with which the cluster refuses one record. Any other error status is about the cluster, or about all
  * records.
  */
-const REFUSED = new Set([400, 409, 413, 414, 415, 422, 431]);
+const REFUSED = new Set([400, 409, 412, 413, 414, 415, 422, 431]);
 const TRANSIENT = new Set([408, EXPECTATION_FAILED, 429, 500, 502, 503, 504, 507]);
 
 export class Sender {

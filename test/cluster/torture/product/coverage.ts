@@ -71,7 +71,7 @@ export const COVERAGE = {
       ...["get", "put", "delete", "clear", "add", "set add", "set remove", "map set", "map remove", "transact"],
       ...["bucket create", "bucket set", "bucket clear", "bucket drop", "index create", "index drop", "config check"],
       ...["layout add", "layout remove", "layout replace", "layout commit", "token create", "token revoke"],
-      ...["hints", "repair", "backup", "restore", "export", "import"],
+      ...["hints", "repair", "backup", "restore", "export", "import", "bucket rewind"],
     ],
     readOnly: `
       config limits, keys, range, set has, set size, map field, map size, bucket list, find, index list, changes, health,

@@ -1,0 +1,75 @@
+/**
+ * The writes that turn the present content of a key or cell into its past one, for each type.
+ */
+import { jsonAt, membersOf } from "../../util/exact-json.js";
+import type { OpBody, Put, Write } from "../export/exported.js";
+
+type Content = Write["content"];
+export type Correction = Content | "delete";
+
+/** A write may move an expiry by its delay and by the clocks' error, which must not count as a difference. */
+const EXPIRY_TOLERANCE_MS = 2000;
+const AMOUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
+
+/** The writes in the order in which they must be made. There are none if the contents are equal. */
+export function correctionsOf(type: string, present: readonly Content[], past: readonly Content[]): Correction[] {
+  const wanted = past.filter((content) => "op" in content || expiryOf(content) > Date.now());
+  const hasAll = (some: readonly Content[], others: readonly Content[]) =>
+    others.every((other) => some.some((each) => isSame(each, other)));
+  if (hasAll(present, wanted) && hasAll(wanted, present)) return [];
+
+  const [to] = wanted;
+  if (to === undefined) return ["delete"];
+  if (!("op" in to)) return wanted;
+  const edits = type === "counter" ? counterEdits : type === "set" ? setEdits : mapEdits;
+  return edits(to.op, (present[0] as OpBody | undefined)?.op).map((op) => ({ op }));
+}
+
+function isSame(a: Content, b: Content): boolean {
+  if ("op" in a || "op" in b) return (a as OpBody).op === (b as OpBody).op;
+  const hasSameExpiry = Math.abs(expiryOf(a) - expiryOf(b)) <= EXPIRY_TOLERANCE_MS;
+  return hasSameExpiry && a.contentType === b.contentType && a.value.equals(b.value);
+}
+
+function expiryOf({ expiresAt }: Put): number {
+  return expiresAt === undefined ? Number.MAX_SAFE_INTEGER : Date.parse(expiresAt);
+}
+
+/** The difference of two counts may be more than one increment can add. The next attempt then adds the rest. */
+function counterEdits(to: string, from = '{"add":0}'): string[] {
+  const amount = BigInt(jsonAt(to, ["add"])) - BigInt(jsonAt(from, ["add"]));
+  return [`{"add":${amount > AMOUNT_MAX ? AMOUNT_MAX : amount < -AMOUNT_MAX ? -AMOUNT_MAX : amount}}`];
+}
+
+/** The removal is a write of its own, because both lists together may not fit into a request. */
+function setEdits(to: string, from = '{"add":[]}'): string[] {
+  const wanted = new Set<string>(JSON.parse(to).add);
+  const present = new Set<string>(JSON.parse(from).add);
+  const surplus = [...present].filter((element) => !wanted.has(element));
+  const missing = [...wanted].filter((element) => !present.has(element));
+  return [...listEdit("remove", surplus), ...listEdit("add", missing)];
+}
+
+/** A register can be overwritten. A field of another kind that differs is removed, and then written anew. */
+function mapEdits(to: string, from = "{}"): string[] {
+  const wanted = membersOf(to);
+  const present = membersOf(from);
+  const surplus = [...present].flatMap(([part, fields]) => {
+    const kept = membersOf(wanted.get(part) ?? "{}");
+    return [...membersOf(fields)].filter(([name, json]) =>
+      part === "set" ? !kept.has(name) : kept.get(name) !== json,
+    );
+  });
+  const parts = [...wanted].flatMap(([part, fields]) => {
+    const there = membersOf(present.get(part) ?? "{}");
+    const missing = [...membersOf(fields)].filter(([name, json]) => there.get(name) !== json);
+    const members = missing.map(([name, json]) => `${JSON.stringify(name)}:${json}`);
+    return members.length === 0 ? [] : `"${part}":{${members.join(",")}}`;
+  });
+  const names = surplus.map(([name]) => name);
+  return [...listEdit("remove", names), ...(parts.length === 0 ? [] : [`{${parts.join(",")}}`])];
+}
+
+function listEdit(verb: string, names: readonly string[]): string[] {
+  return names.length === 0 ? [] : [JSON.stringify({ [verb]: names })];
+}

@@ -1,0 +1,203 @@
+/** `murmur bucket rewind` on real nodes: each type comes back, and a rewind that could do harm is refused. */
+import assert from "node:assert/strict";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { VALUE_JSON } from "../../src/core/crdt/redis-value.js";
+import { ProcessCluster } from "../process-cluster.js";
+import { type Ran, murmur as run } from "./harness.js";
+
+const HOUR_MS = 3_600_000;
+const inHours = (hours: number) => new Date(HOUR_MS * (Math.floor(Date.now() / HOUR_MS) + hours)).toISOString();
+const text = (value: string, expiresAt?: string) => ({ contentType: "text/plain", value, expiresAt });
+const hash = (name: string) => ({
+  contentType: VALUE_JSON,
+  value64: btoa(`{"type":"hash","entries":[["${name}","1"]]}`),
+});
+const add = (what: unknown) => ({ op: { add: what } });
+
+/** For each bucket its settings, the good content of a key, and the writes that damage it. */
+const BUCKETS: Record<string, readonly [string, object[], object[]]> = {
+  users: ["ttl: 90d, feed: true", [text("good")], [text("bad")]],
+  sessions: ["type: register", [text("same", inHours(24))], [text("same", inHours(48))]],
+  accounts: ["writes: agreed", [text("good", inHours(24))], [text("bad")]],
+  carts: ["type: siblings", [text("book"), text("pen", inHours(24)), text("ink")], [text("bad")]],
+  visits: ["type: counter", [add(0)], [add(7)]],
+  extremes: ["type: counter", [add(2 ** 53 - 1)], [add(1 - 2 ** 53), add(-5)]],
+  tags: ["type: set", [add(["a", "ä😀"])], [{ op: { add: ["bad"], remove: ["a"] } }]],
+  profiles: [
+    "type: map",
+    [
+      {
+        op: {
+          set: { a: 1, b: 2 },
+          counters: { n: 3 },
+          sets: { t: { add: ["x"] } },
+          maps: { m: { counters: { n: 1 } } },
+        },
+      },
+    ],
+    [
+      { op: { remove: ["b", "t"] } },
+      { op: { set: { a: 9, t: 9 }, counters: { b: 1, n: 1 }, maps: { m: { set: { z: 1 } } } } },
+    ],
+  ],
+  timelines: ["type: row", [text("good")], [text("bad")]],
+  scores: ["type: row, cells: counter", [add(5)], [add(-9)]],
+  seats: ["type: row, writes: agreed", [text("good")], [text("bad")]],
+  cache: ["type: redis", [{ ...hash("good"), expiresAt: inHours(24) }], [hash("bad")]],
+};
+
+let cluster: ProcessCluster;
+before(async () => {
+  const buckets = Object.entries(BUCKETS).map(([name, [settings]]) => `  ${name}: { ${settings} }`);
+  const limits = "limits: { listKeysMax: 5, rangeItemsMax: 2 }";
+  cluster = await ProcessCluster.create({
+    nodes: 2,
+    partitions: 8,
+    lines: ["durability: os", limits, "buckets:", "  single: { replication: 1 }", ...buckets],
+  });
+  await cluster.startAll();
+});
+after(() => cluster.close());
+
+test("each type is put back, in place and into a new bucket, and the printed command undoes that", async () => {
+  for (const [bucket, [, good]] of Object.entries(BUCKETS)) await write(bucket, 0, 12, good);
+  const [folder, at] = await backUp("types");
+  const states = new Map<string, readonly string[][]>();
+  for (const [bucket, [, good, bad]] of Object.entries(BUCKETS)) {
+    const original = await exported(bucket);
+    await murmur(`bucket clear ${bucket} --yes`);
+    await write(bucket, 3, 14, good);
+    await write(bucket, 8, 12, bad);
+    states.set(bucket, [original, await exported(bucket)]);
+  }
+  await backUp("types");
+
+  for (const [bucket, [original, damaged]] of states) {
+    const rewind = `bucket rewind ${bucket} --from-backup ${folder} --at ${at} --yes --json`;
+    await murmur(`${rewind} --into ${bucket}-old`);
+    assert.deepEqual(await exported(`${bucket}-old`), original);
+
+    const { undo, ...report } = JSON.parse((await murmur(rewind)).stdout);
+    assert.deepEqual(await exported(bucket), original);
+    assert.deepEqual([report.create, report.delete, report.update + report.equal], [3, 2, 9], bucket);
+    // A busy machine may move an expiry.
+    if (!original?.join().includes("expiresAt")) assert.equal(report.update, 4, bucket);
+
+    await murmur(`${undo.replace("murmur ", "")} --yes --no-undo`);
+    assert.deepEqual(await exported(bucket), damaged);
+  }
+});
+
+test("nothing is written without a way back and a yes, and then only what differs within the prefix", async () => {
+  await write("notes", 0, 12, [text("good")]);
+  const [folder] = await backUp("guards");
+  await write("notes", 2, 11, [text("bad\u001b")]);
+  await write("notes", 19, 21, [text("new")]);
+  const damaged = await exported("notes");
+  const contextOfEqual = async () => JSON.parse((await murmur("get notes k11 --json")).stdout).context;
+  const context = await contextOfEqual();
+  const rewind = `bucket rewind notes --from-backup ${folder} --prefix k1`;
+
+  const { stdout, stderr } = await murmur(`${rewind} --dry-run`);
+  assert.deepEqual(stdout.trim().split("\n").sort(), ["delete k19: new -> (none)", 'update k10: "bad\\u001b" -> good']);
+  assert.match(stderr, /notes: 0 to create, 1 to update, 1 to delete, 2 equal/);
+  const refusal = await refused(`${rewind} --yes`, /no fresh backup/);
+  const [backup = "", again = ""] = refusal.match(/(?<=^murmur ).*/gm) ?? [];
+  await murmur(backup);
+  await refused(again, /nothing was changed/, "n\n");
+  await refused(again, /give --yes/);
+  assert.deepEqual(await exported("notes"), damaged);
+
+  await murmur(again, "y\n");
+  const expected = damaged.map((line) => (line.includes("k10") ? line.replace("bad\\u001b", "good") : line));
+  assert.deepEqual(
+    await exported("notes"),
+    expected.filter((line) => !line.includes("k19")),
+  );
+  assert.equal(await contextOfEqual(), context);
+  assert.match((await murmur(again)).stderr, /3 equal\nnothing was changed/);
+});
+
+test("a wrong name, type, prefix or backup is refused", async () => {
+  await write("plain", 0, 3, [text("good")]);
+  const [folder, at] = await backUp("refusals");
+  await write("later", 0, 3, [text("new")]);
+  const from = `--from-backup ${folder} --yes`;
+  await refused(`bucket rewind later ${from} --no-undo`, /the backup has no bucket later/);
+  await refused(`bucket rewind plain ${from} --into later`, /no fresh backup/);
+  await refused(`bucket rewind plain ${from} --into tags`, /tags has the type set, but the backup has register/);
+  await refused(`bucket rewind plain ${from} --prefix=`, /--prefix is empty/);
+
+  const manifest = join(folder, at, "backup.json");
+  writeFileSync(manifest, JSON.stringify({ ...JSON.parse(readFileSync(manifest, "utf8")), cluster: "staging" }));
+  await refused(`bucket rewind plain ${from}`, /the backup is of the cluster staging, not test/);
+  rmSync(join(folder, at, "n2.db"));
+  await refused(`bucket rewind single ${from} --no-undo`, /the backup does not cover \d of 8 partitions/);
+  assert.equal((await exported("later")).filter((line) => line.includes("new")).length, 3);
+});
+
+test("a dropped bucket comes back with its settings, also if it is too large to keep in memory", async () => {
+  await murmur("bucket create orders --replication 1 --ttl 30d --feed --client-stamps --hedge-budget 3");
+  await murmur("bucket set orders --read ALL");
+  await murmur("index create orders byTag tag,-at --no-wait");
+  await write("orders", 0, 2, [{ contentType: "application/json", value: { tag: "red", at: 1 } }]);
+  await write("orders", 2, 19, [text("x".repeat(1_000_000))]);
+  const state = async () => [await exported("orders"), (await murmur("bucket list orders")).stdout];
+  const original = await state();
+  const [folder] = await backUp("drop");
+  await murmur("bucket drop orders --yes");
+
+  const rewind = `bucket rewind orders --from-backup ${folder}`;
+  assert.match((await murmur(`${rewind} --dry-run`)).stderr, /does not exist.*19 to create/s);
+  await refused("get orders k0", /was dropped/);
+  await murmur(`${rewind} --yes`);
+  assert.deepEqual(await state(), original);
+  await murmur("index create orders byTag tag,-at");
+  assert.match((await murmur("find orders byTag red")).stdout, /k1/);
+});
+
+async function murmur(line: string, input = ""): Promise<Ran> {
+  const ran = await run(line.split(" "), input, { MURMUR_CONFIG: cluster.file });
+  assert.equal(ran.code, 0, `${line}: ${ran.stderr}`);
+  return ran;
+}
+
+async function refused(line: string, reason: RegExp, input = ""): Promise<string> {
+  const { code, stderr } = await run(line.split(" "), input, { MURMUR_CONFIG: cluster.file });
+  assert.match(stderr, reason);
+  assert.notEqual(code, 0);
+  return stderr;
+}
+
+async function backUp(name: string): Promise<[folder: string, time: string]> {
+  const folder = join(cluster.folder, name);
+  return [folder, JSON.parse((await murmur(`backup ${folder} --json`)).stdout).time];
+}
+
+/** Writes the contents to the keys or cells with these numbers. */
+async function write(bucket: string, from: number, to: number, contents: readonly object[]): Promise<void> {
+  const addressOf = (at: number) => {
+    if (bucket === "cache" && at % 2 === 0) return { key64: Buffer.from([0xfe, at]).toString("base64url") };
+    // UTF-8 and UTF-16 order these two characters differently.
+    const sort = `${at % 2 === 0 ? "😀" : "\uff21"}${at}`;
+    return BUCKETS[bucket]?.[0].includes("row") ? { key: `k${at % 3}`, sort } : { key: `k${at}` };
+  };
+  const addresses = Array.from({ length: to - from }, (_, index) => addressOf(from + index));
+  const lines = contents.flatMap((content) =>
+    addresses.map((address) => JSON.stringify({ bucket, ...address, ...content })),
+  );
+  await murmur(`import - --bucket ${bucket}`, lines.join("\n"));
+}
+
+/** The lines of an export, without the bucket, and with the expiry cut to its hour. */
+async function exported(bucket: string): Promise<string[]> {
+  const { stdout } = await murmur(`export ${bucket}`);
+  return stdout
+    .replaceAll(`"bucket":"${bucket}",`, "")
+    .replace(/:\d\d:[\d.]+Z/g, "")
+    .trim()
+    .split("\n")
+    .sort();
+}
