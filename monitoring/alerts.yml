@@ -141,6 +141,29 @@ groups:
           summary: '{{ $labels.instance }} has records on its shelf, which no request can read'
           description: '`murmur shelf list` shows their buckets. Export what you need, and discard the rest: docs/shelf.md.'
 
+      - alert: MurmurBackupTooOld
+        expr: murmur_backup_age_seconds > 30 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has not been backed up for 30 hours'
+          description: 'Run `murmur backup` on its host, and check the timer that should do so: docs/backup.md.'
+
+      - alert: MurmurArchiveLags
+        expr: murmur_archive_lag_seconds > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} does not write its archive'
+          description: '`murmur status` says why. The folder may be full, missing or hung: docs/point-in-time.md.'
+
+      - alert: MurmurArchiveNeedsBackup
+        expr: murmur_archive_needs_backup > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The archive of {{ $labels.instance }} is new or had a gap, and is of no use until the next backup'
+          description: 'Run `murmur backup` on its host: docs/point-in-time.md.'
+
       - alert: MurmurBucketMisconfigured
         expr: murmur_misconfigured_buckets > 0
         for: 1m

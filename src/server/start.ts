@@ -29,6 +29,9 @@ import { holdsRows } from "../core/replica/rows.js";
 import { storedBuckets } from "../core/replica/stored-buckets.js";
 import type { Layout } from "../core/ring/layout.js";
 import { layoutSpecOf, replicationText } from "../core/ring/ring.js";
+import { reportBackupAge } from "./archive/backup-notes.js";
+import { Recorder } from "./archive/recorder.js";
+import { lastFileBeforeStop } from "./archive/stop-note.js";
 import { fileSettingsOf } from "./cluster-file/file-settings.js";
 import { openCommonAbilities } from "./common-abilities.js";
 import { asStored, noteCluster, noteRedisRules, noteSpelling, openLayout, startRefusals } from "./data-directory.js";
@@ -138,6 +141,8 @@ class Starting {
   /** The cluster file, with the bucket names that the store uses: see `asStored`. */
   private config: ClusterConfig;
   private storage: SqliteStorage | undefined;
+  private recorder: Recorder | undefined;
+  private stopBackupAge: (() => void) | undefined;
   private transport: TcpTransport | undefined;
   /** The node, from the moment when it listens for clients. */
   private serving: Node | undefined;
@@ -201,15 +206,17 @@ class Starting {
   }
 
   private openStore(node: NodeConfig): void {
-    const { dataDir, log } = this.options;
-    const { config } = this;
+    const { id, dataDir, log } = this.options;
+    const { config, clock, meter } = this;
+    const { archive } = config;
+    const last = archive && lastFileBeforeStop(dataDir);
     try {
       const storage = openStorage({
         dir: dataDir,
         durability: config.durability,
         limits: this.limits,
         log,
-        meter: this.meter,
+        meter,
         // Nodes on one machine usually share its disk, so each store leaves room there for the WALs of the others.
         stores: config.nodes.filter(({ host }) => host === node.host).length,
         isLongLived: true,
@@ -219,6 +226,10 @@ class Starting {
       if (mayAbort !== undefined) log.warn(mayAbort);
       log.info(lastRunText(storage));
       if (!this.acceptsStore()) return;
+      const clockCondition = () => this.serving?.clockCondition();
+      this.recorder =
+        archive && new Recorder({ config, archive, id, dataDir, storage, last, clock, meter, log, clockCondition });
+      this.stopBackupAge = reportBackupAge(dataDir, meter);
       noteCluster(storage, config.cluster);
       this.settleNames(storage);
       this.openLayout(node, true);
@@ -435,6 +446,7 @@ class Starting {
         return { pid: process.pid, data, memoryBytes, connections: connections(), storeBytes };
       },
       waitsFor: () => this.waitsFor(localNode),
+      archive: () => this.recorder?.status(),
       disk: () => this.storage?.disk,
       roomBytes: () => this.storage?.roomBytes,
       certificateEnds: () => this.certificate?.expiry,
@@ -517,10 +529,11 @@ class Starting {
     this.isClosing = true;
     this.access?.close();
     this.mergers.close();
+    this.stopBackupAge?.();
     this.certificate?.close();
     const closeStorage = () => {
       if (this.storage === undefined) onClosed();
-      else this.storage.close(onClosed);
+      else (this.recorder ?? this.storage).close(onClosed);
     };
     if (this.transport === undefined) closeStorage();
     else this.transport.close(closeStorage);

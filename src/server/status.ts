@@ -56,6 +56,7 @@ export interface Host {
   /** Why the node is not ready, or undefined if it is ready. */
   waitsFor(): string | undefined;
   disk(): ClusterStatus["disk"];
+  archive(): ClusterStatus["archive"];
   /** By how many bytes the node's rows may still grow. */
   roomBytes(): number | undefined;
   certificateEnds(): ClusterStatus["certificateEnds"];
@@ -214,6 +215,7 @@ function clusterStatus(
     clockSkewMsMax: config.limits.clockSkewMsMax,
     waitsFor: host.waitsFor(),
     disk: host.disk(),
+    archive: host.archive(),
     certificateEnds: host.certificateEnds(),
     hints: localNode.hints(),
   };

@@ -78,6 +78,7 @@ const OPTIONS: Readonly<Record<keyof ClusterOptions, Rule>> = {
   durability: ANYTHING,
   redis: ANYTHING,
   dynamodb: ANYTHING,
+  archive: ANYTHING,
 };
 
 /** Throws a TypeError that names the option and what was expected. */
@@ -156,6 +157,8 @@ export interface ClusterSettings {
   readonly redis?: boolean | "exact" | RedisSettings | undefined;
   /** With `{ standIn: true }`, DynamoDB's clients can create tables that are declared for production. */
   readonly dynamodb?: DynamoDbSettings | undefined;
+  /** The archive for restores to a point in time, such as `{ folder: "./archive" }`. Default: none. */
+  readonly archive?: { readonly folder: string; readonly keep?: string } | undefined;
   /** When a write counts as durable. Default: `os`, which is faster; killing a node loses nothing with either value. */
   readonly durability?: Durability | undefined;
   /**

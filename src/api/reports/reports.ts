@@ -123,6 +123,13 @@ const MISCONFIGURED_BUCKET = report("MisconfiguredBucket", {
   detail: text("Both definitions, and the remedy."),
 });
 
+export type ArchiveStatus = TypeOf<typeof ARCHIVE>;
+const ARCHIVE = report("Archive", {
+  lagMs: count("The age of the last file of this node's archive. Up to ten seconds are normal."),
+  needsBackup: flag("Whether the node has no backup since its archive began, or had a gap."),
+  failure: text("Why the archive is not written. Left out while it is.").optional(),
+});
+
 const HINTS_OF_OWNER = report("HintsOfOwner", {
   node: text("The replica that they are for."),
   hints: count("How many."),
@@ -160,6 +167,7 @@ export const CLUSTER = report("Cluster", {
   refusing: text("Why this node coordinates no requests. Left out when it does.").optional(),
   deadRecordGrowth: DEAD_RECORD_GROWTH.optional(),
   shelvedRecords: count("The records on this node's shelf, if there are any.").optional(),
+  archive: ARCHIVE.optional(),
   misconfiguredBuckets: z.array(MISCONFIGURED_BUCKET).optional(),
   dataLoss: report("Loss", LOSS_FIELDS).optional(),
   differences: z

@@ -33,6 +33,7 @@ export const VITALS = CLUSTER.pick({
   dataLoss: true,
   deadRecordGrowth: true,
   shelvedRecords: true,
+  archive: true,
   misconfiguredBuckets: true,
   differences: true,
   missingCopies: true,

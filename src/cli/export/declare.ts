@@ -2,7 +2,8 @@
  * Declares `murmur export`.
  */
 import { type Command, Option } from "commander";
-import { CONFIG, declare, NODE, type OnExit, READ_LEVEL } from "../options.js";
+import { ARCHIVE, AS_OF, CONFIG, declare, NODE, type OnExit, READ_LEVEL } from "../options.js";
+import { textOfWord } from "../output/one-line.js";
 import { TARGETS } from "./targets.js";
 
 export function addExportCommand(program: Command, onExit: OnExit): void {
@@ -12,6 +13,7 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
     "murmur export users --to spreadsheet --columns _key,name,address.city --output users.csv",
     "murmur export users --to database --output users.csv",
     "murmur export users --from-backup /backup/shop --at 2026-12-20 --output users.ndjson",
+    "murmur export users --from-backup /backup/shop --as-of 2026-12-20T14:02Z --key ada",
   ])
     .argument("<bucket>")
     .option(
@@ -42,6 +44,13 @@ export function addExportCommand(program: Command, onExit: OnExit): void {
       ),
     )
     .option("--at <time>", "with --from-backup: the last backup until this time in UTC (default: the newest)")
+    .addOption(AS_OF())
+    .addOption(ARCHIVE())
+    .addOption(
+      new Option("--key <key>", "with --from-backup: only this key")
+        .argParser(textOfWord)
+        .conflicts(["resume", "after"]),
+    )
     .option("--force", "with --from-backup: write what is there, although partitions are missing or damaged")
     .addOption(READ_LEVEL())
     .addOption(CONFIG())

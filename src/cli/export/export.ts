@@ -3,11 +3,12 @@
  */
 
 import { EXACT_BUCKET, REDIS_BUCKET } from "../../core/config/cluster.js";
-import { checkBucket } from "../arguments.js";
+import { checkBucket, checkKey } from "../arguments.js";
 import { bucketNamed } from "../connection/bucket-names.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { CommandFailure, EXIT, type ExitCode, failure, onStopSignals, usage } from "../exit.js";
 import { counted, grouped, ProgressLine, say, span } from "../output/terminal.js";
+import type { AsOfOptions } from "../stores/as-of.js";
 import { COLUMNS, COLUMNS_WITH_KEY64, csvLine, ndjsonLine, type Write } from "./exported.js";
 import { FieldTable } from "./field-table.js";
 import { ALL, allColumns, parseColumns } from "./fields.js";
@@ -15,7 +16,7 @@ import { clusterSource } from "./from-cluster.js";
 import { type Output, OutputFile, Stdout } from "./output.js";
 import type { ExportSource, PageEnd } from "./source.js";
 
-interface ExportOptions extends ClusterOptions {
+interface ExportOptions extends ClusterOptions, AsOfOptions {
   readonly output?: string;
   readonly format?: string;
   readonly columns?: string;
@@ -26,6 +27,7 @@ interface ExportOptions extends ClusterOptions {
   readonly fromBackup?: string;
   readonly fromShelf?: boolean;
   readonly at?: string;
+  readonly key?: string;
   readonly force?: boolean;
 }
 
@@ -36,6 +38,9 @@ export async function exportBucket(name: string, options: ExportOptions): Promis
   if (after !== undefined && path !== undefined) throw usage("--after is for stdout; a file goes on with --resume");
   if (fromBackup === undefined && (options.at ?? options.force) !== undefined)
     throw usage("--at and --force go with --from-backup DIR");
+  if (fromBackup === undefined && (options.asOf ?? options.archive ?? options.key) !== undefined)
+    throw usage("--as-of, --archive and --key go with --from-backup DIR");
+  if (options.key !== undefined) checkKey(options.key);
   if (options.columns !== undefined && options.format === "ndjson") throw usage("--columns writes CSV, not ndjson");
   if (options.to !== undefined && options.format === "ndjson") throw usage("--to writes a table, not ndjson");
   const columns = options.columns ?? (options.to && ALL);

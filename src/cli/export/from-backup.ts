@@ -16,6 +16,7 @@ import {
   partitionOfRow,
   placementOfRow,
   positionAfter,
+  positionBehindKey,
   sortOfRow,
 } from "../../core/replica/rows.js";
 import { publicNameOf } from "../../core/ring/generations.js";
@@ -33,16 +34,19 @@ import { nearestName } from "../../util/text.js";
 import type { ClusterOptions } from "../connection/cluster.js";
 import { failure, usage } from "../exit.js";
 import { counted, say, shown } from "../output/terminal.js";
+import { type AsOfOptions, instantText } from "../stores/as-of.js";
 import { withRemedy } from "../stores/backup.js";
 import { partitionsText, timeOf } from "../stores/backup-fit.js";
 import { halfTransactionRisk } from "../stores/backup-hold.js";
+import { openPointInTime, type PointInTime } from "../stores/point-in-time.js";
 import { backupsUpTo, checkCoverage, openParts, timesOf } from "./backup-choice.js";
 import type { Write } from "./exported.js";
 import { sayBucketCommands, sayTableCommands, sayUnknownSettings } from "./settings-commands.js";
 import type { ExportSource, PageEnd } from "./source.js";
 import { writesOfCell } from "./stored-cells.js";
 
-interface BackupOptions extends ClusterOptions {
+interface BackupOptions extends ClusterOptions, AsOfOptions {
+  readonly key?: string;
   readonly at?: string;
   readonly force?: boolean;
   readonly output?: string;
@@ -54,20 +58,31 @@ const PAGE_BYTES = 256 * 1024;
 const PAGE_MS = 200;
 const KEYS_NAMED_MAX = 5;
 
-export function backupSource(name: string, dir: string, options: BackupOptions): BackupSource {
+export async function backupSource(name: string, dir: string, options: BackupOptions): Promise<BackupSource> {
   const { at, force = false, output } = options;
   const until = timeOf(at);
   if (output !== undefined && existsSync(join(dirname(output), "backup.json"))) {
     throw usage(`--output: ${output} lies inside a backup, which must not change; name another folder`);
   }
-  const backups = withRemedy(dir, () => backupsUpTo(dir, until));
+  const stored = withRemedy(dir, () => backupsUpTo(dir, until));
+  const point = await openPointInTime(dir, stored, { ...options, bucket: name });
+  const backups = point?.backups ?? stored;
   const parts = openParts(dir, backups);
   try {
-    return withRemedy(dir, () => new BackupSource(name, backups, parts, force ? warnOfLoss : refuseLoss, options));
+    return withRemedy(
+      dir,
+      () => new BackupSource(name, backups, parts, force ? warnOfLoss : refuseLoss, options, point),
+    );
   } catch (error) {
     for (const part of parts) part.close();
+    point?.close();
     throw error;
   }
+}
+
+function rowOf({ placement, storedName }: BackedUpBucket, keyText: string, sort = ""): Uint8Array {
+  const key = utf8(keyText);
+  return encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket: storedName, key, sort: utf8(sort) });
 }
 
 function warnOfLoss(sentence: string): void {
@@ -96,14 +111,15 @@ export class BackupSource implements ExportSource {
     backups: readonly Backup[],
     private readonly parts: readonly OpenPart[],
     onLoss: (sentence: string) => void,
-    private readonly options: ClusterOptions,
+    private readonly options: BackupOptions,
+    private readonly point: PointInTime | undefined,
   ) {
     const coverage = new Coverage(parts);
     this.coverage = coverage;
     const times = timesOf(coverage);
     this.cluster = (backups.at(-1) as Backup).cluster;
     this.backup = times.join(" and ");
-    say(`reading the backup ${this.backup}`);
+    if (point === undefined) say(`reading the backup ${this.backup}`);
     if (times.length > 1) say("a key that was changed or deleted between these times may have its earlier value");
     this.bucket =
       bucketInBackup(
@@ -113,18 +129,25 @@ export class BackupSource implements ExportSource {
       ) ?? this.refuseName();
     this.type = this.bucket.lattice.name;
     checkCoverage(coverage, this.bucket.placement, onLoss);
-    const risk = halfTransactionRisk(
-      coverage.members.map(({ part }) => part),
-      backups,
-    );
+    const risk = point
+      ? point.transactionRisk
+      : halfTransactionRisk(
+          coverage.members.map(({ part }) => part),
+          backups,
+        );
     if (risk !== undefined && this.type === agreed.name)
       say(`warning: the export may have half a transaction: ${risk}`);
     this.rows = new MergedRows(coverage, this.bucket, onLoss);
   }
 
+  get asOf(): string | undefined {
+    return this.point && instantText(this.point.atMs);
+  }
+
   async *read(after: string | undefined): AsyncGenerator<Write | PageEnd> {
     try {
-      yield* this.pagesBehind(after === undefined ? undefined : this.rowOfPosition(after));
+      if (this.options.key !== undefined) yield* this.writesOfKey(this.options.key);
+      else yield* this.pagesBehind(after === undefined ? undefined : this.rowOfPosition(after));
     } catch (error) {
       if (!(error instanceof MalformedBytes)) throw error;
       const remedy = "use the version of MurmurDB that made the backup";
@@ -146,11 +169,16 @@ export class BackupSource implements ExportSource {
       );
     }
     if (this.expired > 0) say(`left out: ${counted(this.expired, "record")} that expired after the backup`);
-    else if (records === 0) say(`${this.name} was empty at that time; --at chooses an earlier backup`);
+    else if (records === 0) {
+      const { key } = this.options;
+      const state = key === undefined ? "was empty" : `had no key ${shown(key)}`;
+      say(`${this.name} ${state} at that time${this.point ? "" : "; --at chooses an earlier backup"}`);
+    }
   }
 
   saySettings(): void {
     const { name, bucket, coverage, options } = this;
+    if (options.key !== undefined) return;
     const known = settingsInBackup(bucket, coverage);
     const mark = coverage.state?.buckets.get(publicNameOf(bucket.storedName))?.settings.dynamodb;
     if (mark === undefined) {
@@ -168,6 +196,7 @@ export class BackupSource implements ExportSource {
 
   close(): void {
     for (const part of this.parts) part.close();
+    this.point?.close();
   }
 
   private definitionOf(table: string): Definition | undefined {
@@ -176,12 +205,20 @@ export class BackupSource implements ExportSource {
     const name = catalogOf(buckets);
     const catalog = name === undefined ? undefined : bucketInBackup(name, coverage, []);
     if (catalog === undefined) return undefined;
-    const { placement, storedName, lattice } = catalog;
-    const key = utf8(CATALOG_KEY);
-    const row = encodeRow({ placement, token: orderedToken(tokenOf(key)), bucket: storedName, key, sort: utf8(table) });
+    const row = rowOf(catalog, CATALOG_KEY, table);
     const [found] = new MergedRows(coverage, catalog, warnOfLoss).between(row, positionAfter(row));
-    const value = found && lattice.view(found.state, Date.now()).contents[0]?.value;
+    const value = found && catalog.lattice.view(found.state, Date.now()).contents[0]?.value;
     return value && JSON.parse(asBuffer(value).toString());
+  }
+
+  private *writesOfKey(key: string): Generator<Write> {
+    const first = rowOf(this.bucket, key);
+    let isFound = false;
+    for (const merged of this.rows.between(first, positionBehindKey(first))) {
+      isFound = true;
+      yield* this.writesOf(merged);
+    }
+    if (!isFound && !this.bucket.isKnown) this.refuseName();
   }
 
   private async *pagesBehind(begin: Uint8Array | undefined): AsyncGenerator<Write | PageEnd> {
@@ -240,8 +277,8 @@ export class BackupSource implements ExportSource {
       this.name,
       this.parts.flatMap(({ buckets }) => buckets.map(({ bucket }) => publicNameOf(bucket))),
     );
-    const remedy =
-      nearest === undefined || nearest === this.name ? "--at chooses another backup" : `did you mean ${nearest}?`;
+    const other = this.point ? "--as-of chooses another time" : "--at chooses another backup";
+    const remedy = nearest === undefined || nearest === this.name ? other : `did you mean ${nearest}?`;
     throw failure(`the backup has no bucket ${this.name}; ${remedy}`);
   }
 }

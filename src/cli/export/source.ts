@@ -14,6 +14,8 @@ export interface ExportSource {
   readonly cluster: string;
   /** The times of the nodes' backups, if a backup is read. */
   readonly backup?: string;
+  /** The instant that `--as-of` has named. */
+  readonly asOf?: string | undefined;
   readonly type: string;
   /** The bucket's content behind the `after` of a page's end, or all of it. */
   read(after: string | undefined): AsyncIterable<Write | PageEnd>;

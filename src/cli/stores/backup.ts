@@ -5,10 +5,11 @@
 
 import { isUtf8 } from "node:buffer";
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { publicNameOf } from "../../core/ring/generations.js";
+import { noteBackup } from "../../server/archive/backup-notes.js";
 import {
   type Backup,
   BackupError,
@@ -23,9 +24,10 @@ import { type JobResult, Snapshots } from "../../server/storage/backup-threads.j
 import { errorCode } from "../../server/storage/errors.js";
 import { checkNodeIds, timeoutMsIn } from "../arguments.js";
 import { configPath, loadConfig, sourceOf } from "../connection/cluster.js";
-import { EXIT, type ExitCode, failure } from "../exit.js";
+import { EXIT, type ExitCode, failure, usage } from "../exit.js";
 import { inOneLine } from "../output/one-line.js";
 import { commandLine, counted, grouped, print, printJson, say, sayFailure, span, table } from "../output/terminal.js";
+import { instantText, restorablePeriods } from "./as-of.js";
 import { missingRowsText, partsAt, restoredMembers } from "./backup-fit.js";
 import { openWithinHold, type StoresHere, sayHoldRisk } from "./backup-hold.js";
 
@@ -38,6 +40,7 @@ export interface StoreOptions {
 
 export interface BackupOptions extends StoreOptions {
   readonly list?: boolean;
+  readonly archive?: string;
   readonly together?: boolean;
   readonly timeout?: string;
 }
@@ -49,6 +52,7 @@ const RETRY_MS = 250;
 
 export async function backup(dir: string, ids: readonly string[], options: BackupOptions): Promise<ExitCode> {
   if (options.list) return list(dir, ids, options);
+  if (options.archive !== undefined) throw usage("--archive goes with --list");
   const startedMs = performance.now();
   const { config, nodes } = nodesHere(ids, options);
   const storeOf = (node: string) => join(options.data ?? config.data, node, "store.db");
@@ -62,14 +66,27 @@ export async function backup(dir: string, ids: readonly string[], options: Backu
       continue;
     }
     const { rows, written, gone, damaged, gaps, bytes, incarnation } = result;
-    fresh.add(node, { rows, written, gone, damaged, bytes, chain, incarnation });
+    fresh.add(node, { rows, written, gone, damaged, bytes, chain, incarnation, mark: config.archive && result.mark });
     ownParts.push(readPart(node, fresh.time, [...earlier, target]));
     if (damaged + gaps === 0) continue;
     sayDamage(node, result);
     say(`other replicas have what ${node} lacks: ${commandLine("repair", [], { config: options.config })} fetches it`);
     isComplete = false;
   }
-  const done = withRemedy(dir, () => fresh.finish(backupFormatOf(ownParts), hold, backedUpFile(config)));
+  const done = withRemedy(dir, () =>
+    fresh.finish(backupFormatOf(ownParts), hold, backedUpFile(config), config.archive?.folder),
+  );
+  for (const [node, { mark }] of Object.entries(done.nodes)) {
+    try {
+      noteBackup(
+        dirname(storeOf(node)),
+        { folder: resolve(dir), endedMs: Date.now(), mark },
+        config.archive?.keepMs ?? 0,
+      );
+    } catch (error) {
+      say(`warning: the metrics and the archive of ${node} will not know of this backup: ${(error as Error).message}`);
+    }
+  }
   // A restore would take the newest part of each node, so those of members on other hosts count too.
   const members = restoredMembers(ownParts);
   const others = members.filter((node) => done.nodes[node] === undefined);
@@ -158,9 +175,17 @@ function list(dir: string, ids: readonly string[], options: BackupOptions): Exit
   const backups = withRemedy(dir, () => backupsIn(dir)).filter(
     ({ nodes }) => ids.length === 0 || ids.some((id) => nodes[id] !== undefined),
   );
-  if (options.json) printJson({ backups: backups.map(reported) });
+  const periods = withRemedy(dir, () => restorablePeriods(dir, options)).map(({ fromMs, toMs }) => ({
+    from: instantText(fromMs),
+    to: instantText(toMs),
+  }));
+  if (options.json) printJson({ backups: backups.map(reported), periods });
   else if (backups.length === 0) say(`there is no backup in ${dir}`);
-  else print(table([HEAD, ...backups.flatMap(linesOf)], NUMBERS));
+  else {
+    print(table([HEAD, ...backups.flatMap(linesOf)], NUMBERS));
+    if (periods.length > 0) print(`\n${table([["RESTORABLE FROM", "TO"], ...periods.map(Object.values)])}`);
+    else if (backups.at(-1)?.archive !== undefined) say("the archive reaches no time yet, or has moved (--archive)");
+  }
   return EXIT.ok;
 }
 

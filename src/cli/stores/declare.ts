@@ -3,7 +3,7 @@
  * `restore` and `upgrade-store`.
  */
 import type { Command } from "commander";
-import { CONFIG, DATA, declare, JSON_OUT, type OnExit, TOKEN_FILE } from "../options.js";
+import { ARCHIVE, AS_OF, CONFIG, DATA, declare, JSON_OUT, type OnExit, TOKEN_FILE } from "../options.js";
 
 export function addStoreCommands(program: Command, onExit: OnExit): void {
   declare(program, "backup", "back up the nodes on this machine, while they run; later backups store only changes", [
@@ -12,7 +12,8 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
   ])
     .argument("<dir>", "the folder of all backups of this cluster")
     .argument("[node...]", "ids of nodes (default: those of this machine)")
-    .option("--list", "list the backups in the folder, and make none")
+    .option("--list", "list the backups in the folder and the periods that can be restored, and make none")
+    .addOption(ARCHIVE())
     .option("--timeout <duration>", "wait at most this long for other backups into the folder (default: 6h)")
     .option("--together", "all hosts run this command now: hold transactions until each has opened its snapshots")
     .addOption(TOKEN_FILE())
@@ -32,12 +33,15 @@ export function addStoreCommands(program: Command, onExit: OnExit): void {
   declare(program, "restore", "write the data of stopped nodes anew from a backup", [
     "murmur restore /backup/shop",
     "murmur restore /backup/shop --at 2026-12-20T13:57 --replace",
+    "murmur restore /backup/shop --as-of latest --replace",
   ])
     .argument("<dir>", "the folder of the backups")
     .argument("[node...]", "ids of nodes (default: all of the cluster file)")
     .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
+    .addOption(AS_OF())
+    .addOption(ARCHIVE())
     .option("--replace", "move data that are there aside, and say where (default: refuse)")
-    .option("--force", "restore although the layout changed between the nodes' backups, and records may be missing")
+    .option("--force", "restore although records may be missing: the layout has changed, or the archive has gaps")
     .addOption(CONFIG())
     .addOption(DATA())
     .addOption(JSON_OUT())

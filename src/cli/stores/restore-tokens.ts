@@ -9,6 +9,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { ClusterConfig } from "../../core/config/cluster.js";
 import { idOf, storedTokens, type Tokens, tokensRecord } from "../../core/replica/token-table.js";
+import { namesIn, readFile, runsIn } from "../../server/archive/files.js";
 import { clusterOf } from "../../server/data-directory.js";
 import { grantText, parseToken, type TokenRecord } from "../../server/edge/tokens.js";
 import { type Backup, filesOf } from "../../server/storage/backup-folder.js";
@@ -29,18 +30,20 @@ export interface RestoredTokens {
   readonly unread: readonly string[];
 }
 
-interface Sources {
+export interface TokenSources {
   readonly config: ClusterConfig;
   /** The value of `--data`. */
   readonly data: string | undefined;
   readonly dir: string;
   readonly backups: readonly Backup[];
+  /** The folder with the nodes' archives, if they are replayed. */
+  readonly archive: string | undefined;
 }
 
 /** Writes the known revocations into the new stores, before these are put in place. */
 export function keepRevocations(
   plans: readonly { readonly files: readonly string[]; readonly store: RestoredStore }[],
-  { config, data, dir, backups }: Sources,
+  { config, data, dir, backups, archive }: TokenSources,
 ): RestoredTokens {
   const unread: string[] = [];
   const attempt = <Result>(file: string, read: () => readonly Result[]) => {
@@ -55,7 +58,13 @@ export function keepRevocations(
   const tablesIn = (files: readonly string[]) => files.flatMap((file) => attempt(file, () => tableIn(file, config)));
   const present = tablesIn(storesOf(config, [config.data, data ?? config.data]));
   const known = [...present, ...tablesIn(backupFiles(dir, backups))];
-  const revoked = new Set(known.flatMap(({ revokedIds }) => revokedIds));
+  const nodeFolders = archive === undefined ? [] : namesIn(archive).map((node) => join(archive, node));
+  const headers = nodeFolders.flatMap((folder) =>
+    attempt(folder, () => [...runsIn(folder).values()])
+      .flatMap((files) => files.slice(-1))
+      .flatMap((last) => attempt(folder, () => [readFile(folder, last).header])),
+  );
+  const revoked = new Set([...known, ...headers].flatMap(({ revokedIds }) => revokedIds));
   const restored = plans.map(({ files, store }) => {
     const table = withBackup(files, storedTokens);
     const revokedIds = [...new Set([...revoked, ...table.revokedIds])];

@@ -26,12 +26,14 @@ import { StorageOpenError } from "../../server/storage/errors.js";
 import { RestoredStore } from "../../server/storage/restored-store.js";
 import { CommandFailure, EXIT, type ExitCode, failure } from "../exit.js";
 import { commandLine, grouped, print, printJson, say, table } from "../output/terminal.js";
+import type { AsOfOptions } from "./as-of.js";
 import { nodesNamed, type StoreOptions, sayDamage, withRemedy } from "./backup.js";
 import { missingRowsText, nodesIn, partsAt, restoredMembers, timeOf } from "./backup-fit.js";
 import { halfTransactionRisk } from "./backup-hold.js";
-import { keepRevocations, type RestoredTokens, sayTokens } from "./restore-tokens.js";
+import { openPointInTime, type PointInTime } from "./point-in-time.js";
+import { keepRevocations, type RestoredTokens, sayTokens, type TokenSources } from "./restore-tokens.js";
 
-export interface RestoreOptions extends StoreOptions {
+export interface RestoreOptions extends StoreOptions, AsOfOptions {
   readonly at?: string;
   readonly replace?: boolean;
   readonly force?: boolean;
@@ -46,10 +48,52 @@ interface Plan {
   readonly store: RestoredStore;
 }
 
+/** What is to be restored, and what may be wrong with it. */
+interface Choice {
+  readonly sources: readonly Pick<Plan, "node" | "time" | "files">[];
+  readonly parts: readonly Part[];
+  readonly missing: readonly MissingRows[];
+  readonly risk: string | undefined;
+}
+
+type Named = ReturnType<typeof nodesNamed>;
+
 export async function restore(dir: string, ids: readonly string[], options: RestoreOptions): Promise<ExitCode> {
   const at = timeOf(options.at);
-  const { config, nodes } = nodesNamed(ids, options);
+  const named = nodesNamed(ids, options);
   const backups = withRemedy(dir, () => backupsIn(dir));
+  const point = await openPointInTime(dir, backups, options);
+  try {
+    const choice =
+      point === undefined ? chooseBackups(dir, backups, named, at, options) : choosePoint(dir, point, named);
+    return await writeStores(
+      choice,
+      { config: named.config, data: options.data, dir, backups, archive: point?.clusterFolder },
+      options,
+    );
+  } finally {
+    point?.close();
+  }
+}
+
+function choosePoint(dir: string, { backups, transactionRisk: risk }: PointInTime, { config, nodes }: Named): Choice {
+  const sources = nodes.map((node) => {
+    const backup = backupAt(backups, node, undefined);
+    if (backup !== undefined) return sourceFor(dir, node, backup, config);
+    say(`${node} gets an empty store, and fetches its records from the others`);
+    return { node, time: "none", files: [] };
+  });
+  if (risk !== undefined) say(`warning: the cluster may have half a transaction: ${risk}`);
+  return { sources, parts: partsAt(dir, backups, nodes), missing: [], risk };
+}
+
+function chooseBackups(
+  dir: string,
+  backups: readonly Backup[],
+  { config, nodes }: Named,
+  at: string | undefined,
+  options: RestoreOptions,
+): Choice {
   const chosen = nodes.map((node) => ({ node, backup: chosenBackup(backups, node, nodes, at, dir) }));
   const sources = chosen.map(({ node, backup }) => sourceFor(dir, node, backup, config));
   const parts = partsAt(dir, backups, nodes, at);
@@ -60,6 +104,15 @@ export async function restore(dir: string, ids: readonly string[], options: Rest
   const risk = halfTransactionRisk(all, backups);
   const condition = coversAllMembers(parts) ? "" : "if the other nodes are restored too, ";
   if (risk !== undefined) say(`warning: ${condition}the cluster may have half a transaction: ${risk}`);
+  return { sources, parts, missing, risk };
+}
+
+async function writeStores(
+  { sources, parts, missing, risk }: Choice,
+  found: TokenSources,
+  options: RestoreOptions,
+): Promise<ExitCode> {
+  const { config, backups } = found;
   const plans: Plan[] = [];
   try {
     for (const source of sources) {
@@ -80,7 +133,7 @@ export async function restore(dir: string, ids: readonly string[], options: Rest
       if (!("error" in result)) return result;
       throw failure(`${plans[index]?.node} cannot be restored, and nothing was changed: ${result.error}`);
     });
-    const tokens = keepRevocations(plans, { config, data: options.data, dir, backups });
+    const tokens = keepRevocations(plans, found);
     const exitCode = finish(plans, copied, tokens, { missing, wholeTransactions: risk === undefined }, options);
     sayWhoStaysOff(parts, [...config.nodes.map(({ id }) => id), ...nodesIn(backups)]);
     return exitCode;

@@ -40,10 +40,10 @@ export interface AgreementParts {
   readonly closedBuckets: ClosedBuckets;
 }
 
-export function agreementHooksOf({ world, memberAbilities }: NodeBasics): AgreementHooks {
+export function agreementHooksOf({ world, config, memberAbilities }: NodeBasics): AgreementHooks {
   return {
     agreement: AGREEMENT,
-    backupHold: new BackupHold(world.clock),
+    backupHold: new BackupHold(world.clock, config.archive !== undefined),
     completing: new Set(),
     expiryRefusal: () => expiryRefusalFor(memberAbilities.lacking("agreed-expiry")),
   };

@@ -2,6 +2,7 @@
  * The configuration of a cluster: the checked content of `cluster.yaml`, with all defaults filled in.
  */
 import { authority, isLoopback } from "../../util/network.js";
+import type { ArchiveConfig } from "./archive.js";
 import type { Level, Limits } from "./limits.js";
 
 /** When a hedged read is also sent to another replica. */
@@ -127,6 +128,7 @@ export interface ClusterConfig {
   readonly limits: Limits;
   readonly security: SecurityConfig;
   readonly redis?: RedisConfig;
+  readonly archive?: ArchiveConfig;
   /** Set if the file has `STAND_IN_LINE`. */
   readonly isStandIn?: true;
   /** What is wrong with the path of `data`. The folder is used all the same, because it has the data. */

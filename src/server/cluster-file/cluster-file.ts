@@ -18,6 +18,7 @@ import {
   type YAMLMap,
 } from "yaml";
 import type { z } from "zod";
+import type { ArchiveConfig } from "../../core/config/archive.js";
 import {
   type BucketConfig,
   type ClusterConfig,
@@ -418,6 +419,7 @@ function filledIn(cluster: ClusterShape, secret: Uint8Array | undefined, path: s
     limits: { ...DEFAULT_LIMITS, ...cluster.limits } as Limits,
     security: securityOf(cluster.security, secret, dirname(path)),
     ...(cluster.redis ? { redis: redisOf(cluster.redis) } : {}),
+    ...(cluster.archive ? { archive: archiveOf(cluster.archive, dirname(path)) } : {}),
     ...(cluster.dynamodb?.standIn ? { isStandIn: true } : {}),
     ...(declared.length > 0 ? { writtenKeys: new Map(declared.map(([name, shape]) => [name, keysIn(shape)])) } : {}),
   };
@@ -435,6 +437,10 @@ function keysIn(shape: object | null | undefined): string[] {
 function bucketsOf({ buckets, redis }: ClusterShape): NonNullable<ClusterShape["buckets"]> {
   if (redis?.keys !== "exact") return buckets ?? {};
   return { ...buckets, [EXACT_BUCKET]: buckets?.[EXACT_BUCKET] ?? { writes: "agreed" } };
+}
+
+function archiveOf({ folder, keep = "7d" }: NonNullable<ClusterShape["archive"]>, beside: string): ArchiveConfig {
+  return { folder: fileNamed(folder, beside), keepMs: parseDurationMs(keep) as number };
 }
 
 function redisOf({ keys, rules, multi }: NonNullable<ClusterShape["redis"]>): RedisConfig {

@@ -8,6 +8,7 @@ import type { FileSettings, SettingsReport } from "../../api/reports/settings-re
 import type { BucketConfig, ClusterConfig, NodeConfig } from "../../core/config/cluster.js";
 import { DEFAULT_LIMITS, type Limits } from "../../core/config/limits.js";
 import { fieldsOf } from "../../core/membership/shared-settings.js";
+import { durationText } from "../../util/text.js";
 import { declarationOf } from "./bucket-declaration.js";
 
 type Fields = FileSettings["general"];
@@ -22,13 +23,14 @@ export const INHERITED: readonly string[] = [
 
 /** The settings of the file at `path` that concern the node `id`. Any token may read them, so they show no path or secret. */
 export function fileSettingsOf(config: ClusterConfig, id: string, path: string | undefined): FileSettings {
-  const { partitions, durability, limits, redis, defaults, buckets, nodes, data } = config;
+  const { partitions, durability, limits, redis, defaults, buckets, nodes, data, archive } = config;
   const { secret: _, secretFile, tokensFile, tls, ...security } = config.security;
   const { host, bind, http, peer, admin } = nodes.find((node) => node.id === id) ?? {};
   const ownLimits = Object.entries(limits).filter(([name, value]) => value !== DEFAULT_LIMITS[name as keyof Limits]);
   const paths: Fields = {
     ...textsOf("", { file: path && resolve(path), data, "defaults.merge": defaults.mergeFile }),
     ...textsOf("security.", { secretFile, tokensFile }),
+    ...textsOf("archive.", { folder: archive?.folder }),
     ...textsOf("security.tls.", tls ?? {}),
     ...textsOf(
       "buckets.",
@@ -39,6 +41,7 @@ export function fileSettingsOf(config: ClusterConfig, id: string, path: string |
     general: {
       ...textsOf("", { partitions, durability, "dynamodb.standIn": config.isStandIn }),
       ...textsOf(`nodes.${id}.`, { host, bind, http, peer, admin }),
+      ...textsOf("archive.", { keep: archive && durationText(archive.keepMs) }),
       ...textsOf("limits.", Object.fromEntries(ownLimits)),
       ...textsOf("security.", {
         ...security,

@@ -379,6 +379,15 @@ const dynamodb = section("a map such as { standIn: true }", {
     ),
 } satisfies Record<keyof DynamoDbSettings, unknown>).nullish();
 
+const archive = section("a map such as { folder: /backup/archive, keep: 7d }", {
+  folder: text("the path of a folder").describe(
+    "Where each node writes its changes every ten seconds. See docs/point-in-time.md. Default: none: no archive.",
+  ),
+  keep: duration("a duration such as 36h or 7d")
+    .optional()
+    .describe("How far back the archive reaches. Default: `7d`."),
+}).nullish();
+
 const NODES = "a list of at least one node";
 
 export const clusterShape = section("a map with at least cluster and nodes", {
@@ -423,11 +432,12 @@ export const clusterShape = section("a map with at least cluster and nodes", {
   security,
   redis,
   dynamodb,
+  archive,
 });
 
 /** The paths of values that are always texts, even if they look like numbers. */
 export const TEXTS =
-  /^(cluster|data|nodes\n\d+\n(id|rack|datacenter)|(buckets\n[^\n]+|defaults)\nmerge|redis\nrules\n\d+\nbucket|security\n(secretFile|tokensFile|tls\n(ca|cert|key)|allowedHosts\n\d+))$/;
+  /^(cluster|data|archive\nfolder|nodes\n\d+\n(id|rack|datacenter)|(buckets\n[^\n]+|defaults)\nmerge|redis\nrules\n\d+\nbucket|security\n(secretFile|tokensFile|tls\n(ca|cert|key)|allowedHosts\n\d+))$/;
 
 /** The content of a valid file. */
 export type ClusterShape = z.infer<typeof clusterShape>;

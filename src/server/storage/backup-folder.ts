@@ -12,6 +12,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { BucketConfig, ClusterConfig } from "../../core/config/cluster.js";
+import type { Mark } from "../archive/files.js";
 import { errorCode } from "./errors.js";
 import { syncDirectory, syncFile } from "./files.js";
 import { type Connection, lockDirectory } from "./open.js";
@@ -34,6 +35,10 @@ export interface NodeBackup {
   readonly chain: readonly ChainLink[];
   /** Backups of releases up to 0.4.0 lack this. */
   readonly incarnation?: BackedUpIncarnation | undefined;
+  /** The backup's place in the node's archive. */
+  readonly mark?: Mark | undefined;
+  /** A temporary file that follows the chain: see archive/fold.ts. No manifest has this. */
+  readonly increment?: string;
 }
 
 /** What tells whether a store was an old copy. The record of its clock has it, and that is in no backup file. */
@@ -86,6 +91,8 @@ export interface Backup {
   readonly hold?: HoldRecord | undefined;
   /** Backups of releases up to 0.4.0 lack this. */
   readonly file?: BackedUpFile | undefined;
+  /** The folder of the archive, if the cluster had one. */
+  readonly archive?: string | undefined;
 }
 
 const UNFINISHED = "unfinished";
@@ -116,8 +123,12 @@ export class BackupError extends Error {
 }
 
 /** The files of a node that a backup consists of, the oldest first. */
-export function filesOf(dir: string, node: string, { chain }: Pick<NodeBackup, "chain">): string[] {
-  return chain.map(({ time }) => join(dir, time, `${node}.db`));
+export function filesOf(
+  dir: string,
+  node: string,
+  { chain, increment }: Pick<NodeBackup, "chain" | "increment">,
+): string[] {
+  return chain.map(({ time }) => join(dir, time, `${node}.db`)).concat(increment ?? []);
 }
 
 /**
@@ -207,9 +218,9 @@ export class NewBackup {
   }
 
   /** Puts the backup in place. A backup without any node is removed. */
-  finish(format: Backup["format"] = 1, hold?: HoldRecord, file?: BackedUpFile): Backup {
+  finish(format: Backup["format"] = 1, hold?: HoldRecord, file?: BackedUpFile, archive?: string): Backup {
     const { dir, folder, time, cluster, nodes } = this;
-    const backup: Backup = { format, time, cluster, nodes, hold, file };
+    const backup: Backup = { format, time, cluster, nodes, hold, file, archive };
     if (Object.keys(nodes).length === 0) {
       rmSync(folder, { recursive: true });
     } else {
@@ -228,7 +239,11 @@ export class NewBackup {
 /** The name of a new backup. It is later than the last one, even in the same second or after a clock was set back. */
 function nameAfter(last: string | undefined, nowMs: number): string {
   const lastMs = last === undefined ? 0 : msOfTime(last);
-  return new Date(Math.max(nowMs, lastMs + 1000)).toISOString().replace(/\.\d+/, "").replaceAll(":", "-");
+  return timeOfMs(Math.max(nowMs, lastMs + 1000));
+}
+
+export function timeOfMs(atMs: number): string {
+  return new Date(atMs).toISOString().replace(/\.\d+/, "").replaceAll(":", "-");
 }
 
 /** The time of a backup in milliseconds since 1970. */

@@ -60,10 +60,8 @@ const DAMAGED_LISTED_MAX = 100;
  */
 const CACHE_KIB = 1024;
 
-const SPACES = [SPACE.self, SPACE.rows, SPACE.hints, SPACE.agreements].map((space) => ({
-  from: Uint8Array.of(space),
-  to: Uint8Array.of(space + 1),
-}));
+export const BACKED_UP_SPACES: readonly number[] = [SPACE.self, SPACE.rows, SPACE.hints, SPACE.agreements];
+const SPACES = BACKED_UP_SPACES.map((space) => ({ from: Uint8Array.of(space), to: Uint8Array.of(space + 1) }));
 const END = Uint8Array.of(SPACE.agreements + 1);
 /** The records of the store's identity: the name of its cluster, and its clock with the actor of the incarnation. */
 const OF_THIS_STORE = [ownKey("cluster"), ownKey("mint")];
@@ -133,6 +131,8 @@ export function copyState(files: readonly string[], target: string): CopyCounts 
         copy.gaps++;
       };
       for (const { key, value } of newest(readers.map((file) => rowsIn(new Table(file), onGap)))) {
+        // An increment that was folded from the archive has these records.
+        if (OF_THIS_STORE.some((own) => equalBytes(own, key))) continue;
         copy.count(key);
         copy.put(key, value);
       }

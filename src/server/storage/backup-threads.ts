@@ -10,7 +10,7 @@ import { Worker } from "node:worker_threads";
 import type { NodeBackup } from "./backup-folder.js";
 import type { CopyCounts, CopyPlan } from "./backup-rows.js";
 
-export type JobResult = (CopyCounts & Pick<NodeBackup, "bytes" | "incarnation">) | { readonly error: string };
+export type JobResult = (CopyCounts & Pick<NodeBackup, "bytes" | "incarnation" | "mark">) | { readonly error: string };
 
 /**
  * What a thread is started with. Before it opens its snapshot, and again before it copies, it posts `WAITING` and waits

@@ -9,6 +9,7 @@ import { unlessUnusable } from "../../core/replica/damage.js";
 import { readClockRecord } from "../../core/replica/hybrid-clock.js";
 import { lastReadyActorIn } from "../../core/replica/readiness.js";
 import { assert } from "../../util/assert.js";
+import { type Mark, markIn } from "../archive/files.js";
 import type { BackedUpIncarnation, NodeBackup } from "./backup-folder.js";
 import { type CopyCounts, type CopyPlan, copyChanges, copyState } from "./backup-rows.js";
 import { type JobResult, lowerPriority, type ThreadData, TURN, WAITING } from "./backup-threads.js";
@@ -47,20 +48,22 @@ function incarnationOf(snapshot: Pick<Storage, "durable">, file: string): Backed
   return { isCopy: hasOtherFiles || clock.actor !== lastReadyActorIn(snapshot), boundUs: clock.boundUs };
 }
 
-function backUp(file: string): CopyCounts & Pick<NodeBackup, "incarnation"> {
+function backUp(file: string): CopyCounts & Pick<NodeBackup, "incarnation" | "mark"> {
   let descriptor: number | undefined;
   let incarnation: BackedUpIncarnation | undefined;
+  let mark: Mark | undefined;
   try {
     const counts = copyChanges(file, (snapshot) => {
       waitWhile(TURN.open);
       incarnation = incarnationOf(snapshot, file);
+      mark = markIn(snapshot, identityOf(file));
       const plan = receivePlan();
       lowerPriority();
       descriptor = openSync(file, "r");
       cacheOpenFile(descriptor);
       return plan;
     });
-    return { ...counts, incarnation };
+    return { ...counts, incarnation, mark };
   } finally {
     // Closing a file releases all locks that this process has on it, so this must wait for the end of the snapshot.
     if (descriptor !== undefined) closeSync(descriptor);

@@ -18,6 +18,7 @@ type Troubles =
   | "dataLoss"
   | "deadRecordGrowth"
   | "shelvedRecords"
+  | "archive"
   | "misconfiguredBuckets"
   | "differences"
   | "missingCopies"
@@ -49,6 +50,7 @@ export interface Finding {
     | "settings"
     | "bucket"
     | "shelf"
+    | "archive"
     | "edits"
     | "levels"
     | "hints"
@@ -112,6 +114,7 @@ export function verdictOf(
     ...copiesOf(reports),
     ...settingsOf(reports),
     ...hintsOf(reports, down),
+    ...archivesOf(reports),
     ...deadRecordsOf(reports),
     ...versionsOf(reports),
     ...others,
@@ -294,6 +297,20 @@ function shelvesOf(reports: Reports): Finding[] {
   const records = reports.reduce((sum, { shelvedRecords = 0 }) => sum + shelvedRecords, 0);
   const what = `The shelf at ${named(ids)} has ${counted(records, "record")} that nobody has deleted and no request can read`;
   return [finding("warning", "shelf", ids, `${what}: \`murmur shelf list\` shows the buckets, and what to do`)];
+}
+
+function archivesOf(reports: Reports): Finding[] {
+  const failures = new Set(reports.flatMap(({ archive }) => archive?.failure ?? []));
+  const findings = [...failures].map((failure) => {
+    const ids = reports.flatMap(({ self, archive }) => (archive?.failure === failure ? self : []));
+    const remedy = "correct that, and see with `murmur backup DIR --list` which times can be restored";
+    return finding("warning", "archive", ids, `The archive of ${named(ids)} is not written (${failure}): ${remedy}`);
+  });
+
+  const ids = reports.flatMap(({ self, archive }) => (archive?.needsBackup && !archive.failure ? self : []));
+  if (ids.length === 0) return findings;
+  const what = `The archive of ${named(ids)} is new or had a gap, and is of no use until the next backup`;
+  return [...findings, finding("warning", "archive", ids, `${what}: run \`murmur backup DIR\` there`)];
 }
 
 /** Hints for nodes that are up. */

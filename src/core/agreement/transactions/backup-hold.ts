@@ -16,7 +16,12 @@
  * decisions and clearings: one that a minority has accepted can be completed or barred between two snapshots.
  *
  * Safety needs no clock. A node counts the steps that it sends, and the backup compares the counts before and after.
+ *
+ * The cuts of the archive are snapshots too, which each node takes by its own clock. Near a cut, a step waits for as long as
+ * the clocks may differ. If what the step relies on came after one node's cut, the step then comes after the cuts of all.
  */
+
+import { CUT_SKEW_MS_MAX, nextCutMs } from "../../config/archive.js";
 import type { Cancel, Clock, NodeId } from "../../ports.js";
 
 /** How long running attempts get to end. The keys that they still have locked then stay so during the hold. */
@@ -40,7 +45,10 @@ export class BackupHold {
   private readonly onHeld: (() => void)[] = [];
   private readonly timers: Cancel[] = [];
 
-  constructor(private readonly clock: Pick<Clock, "after">) {}
+  constructor(
+    private readonly clock: Pick<Clock, "after" | "wallMs">,
+    private readonly hasArchive = false,
+  ) {}
 
   /** The number of steps that this process has let pass. */
   get stepsSent(): number {
@@ -73,15 +81,22 @@ export class BackupHold {
 
   /** Calls `send` when a step that decides, resolves or clears may leave, which is at once without a hold. */
   beforeStep(send: () => void): Cancel {
-    return this.runOrWait(this.phase === "held", () => {
-      this.steps++;
-      send();
+    const pass = () =>
+      this.runOrWait(this.phase === "held", () => {
+        this.steps++;
+        send();
+      });
+    const delayMs = this.delayForCutMs();
+    if (delayMs === 0) return pass();
+    let cancel = this.clock.after(delayMs, () => {
+      cancel = pass();
     });
+    return () => cancel();
   }
 
   /** Like `beforeStep`, for a step that cannot wait here. Returns whether it may go on. */
   tryStep(): boolean {
-    if (this.phase === "held") return false;
+    if (this.phase === "held" || this.delayForCutMs() > 0) return false;
     this.steps++;
     return true;
   }
@@ -112,6 +127,13 @@ export class BackupHold {
   /** Cancels the timers, because this node stops. */
   stop(): void {
     for (const cancel of this.timers.splice(0)) cancel();
+  }
+
+  private delayForCutMs(): number {
+    if (!this.hasArchive) return 0;
+    const slowestClockMs = this.clock.wallMs() - CUT_SKEW_MS_MAX;
+    const leftMs = nextCutMs(slowestClockMs) - slowestClockMs;
+    return leftMs > 2 * CUT_SKEW_MS_MAX ? 0 : Math.min(leftMs, CUT_SKEW_MS_MAX);
   }
 
   private runOrWait(mustWait: boolean, run: () => void): Cancel {

@@ -1,0 +1,94 @@
+/**
+ * The files of the archive: `<folder>/<cluster>/<node>/<run>/<number>-<endMs>.gz`.
+ *
+ * A *run* is a sequence of files that lacks no change of a store. A file has a header in JSON, and the records that became
+ * durable after its predecessor and before `endMs`. As in backups, an empty value stands for a removed record.
+ *
+ * With each new file the node stores a *mark* with the file's number. So a backup knows its place in the run: it has all
+ * changes of the files before its mark, and none that followed the next mark.
+ */
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { constants, gunzipSync, gzipSync } from "node:zlib";
+import type { Row, Storage, Write } from "../../core/ports.js";
+import { ownKey, ownRecord, readOwnRecord } from "../../core/replica/rows.js";
+import { asBuffer, bytesToMapKey, Reader, utf8, Writer } from "../../util/bytes.js";
+import type { BackedUpFile } from "../storage/backup-folder.js";
+
+export interface Mark {
+  readonly run: string;
+  readonly number: number;
+}
+
+export interface ArchiveFile extends Mark {
+  readonly endMs: number;
+}
+
+export interface Header extends ArchiveFile {
+  /** How far the clocks of the other members were from this node's, or null if that was unknown. */
+  readonly skewMs: number | null;
+  /** The revoked tokens, so that a restore finds them without reading all files. */
+  readonly revokedIds: readonly string[];
+  /** Only the first file of a process has the settings, which may have changed since the backup. */
+  readonly settings?: BackedUpFile | undefined;
+}
+
+const FORMAT = 1;
+const RUN_NAME = /^\d+-[0-9a-f]{8}$/;
+const FILE_NAME = /^(\d+)-(\d+)\.gz$/;
+const MARK_KEY = ownKey("archive-mark");
+
+export function markRecord({ run, number }: Mark, identity: string): Write {
+  return ownRecord(MARK_KEY, utf8(JSON.stringify({ run, number, identity })));
+}
+
+/** With an `identity`, the mark of a copied, restored or rebuilt store is ignored: such a store has left its run. */
+export function markIn(storage: Pick<Storage, "durable">, identity?: string): Mark | undefined {
+  const bytes = readOwnRecord(storage, MARK_KEY);
+  if (bytes === undefined) return undefined;
+  const { identity: marked, ...mark } = JSON.parse(asBuffer(bytes).toString());
+  return identity === undefined || marked === identity ? mark : undefined;
+}
+
+export function pathOf(nodeFolder: string, { run, number, endMs }: ArchiveFile): string {
+  return join(nodeFolder, run, `${number}-${endMs}.gz`);
+}
+
+export function namesIn(folder: string): string[] {
+  return existsSync(folder) ? readdirSync(folder) : [];
+}
+
+/** The runs of a node by their names, each with its files in their order. */
+export function runsIn(nodeFolder: string): Map<string, ArchiveFile[]> {
+  const filesOf = (run: string) =>
+    namesIn(join(nodeFolder, run)).flatMap((name) => {
+      const match = FILE_NAME.exec(name);
+      return match === null ? [] : { run, number: Number(match[1]), endMs: Number(match[2]) };
+    });
+  const runs = namesIn(nodeFolder).filter((name) => RUN_NAME.test(name));
+  return new Map(runs.map((run) => [run, filesOf(run).sort((a, b) => a.number - b.number)]));
+}
+
+/** `changes` has keys and values in turn. Only the last value of each key is kept. */
+export function encodeFile(header: Header, changes: Uint8Array): Uint8Array {
+  const last = new Map<string, Row>();
+  for (const record of recordsIn(new Reader(changes))) last.set(bytesToMapKey(record.key), record);
+
+  const writer = new Writer(changes.length).u8(FORMAT).text(JSON.stringify(header));
+  for (const { key, value } of last.values()) writer.long(key).long(value);
+  return gzipSync(writer.finish(), { level: constants.Z_BEST_SPEED });
+}
+
+/** Throws if the file is damaged, which the checksum of gzip shows. */
+export function readFile(nodeFolder: string, file: ArchiveFile): { header: Header; records: Iterable<Row> } {
+  const path = pathOf(nodeFolder, file);
+  const reader = new Reader(gunzipSync(readFileSync(path)));
+  if (reader.u8() !== FORMAT) throw new Error("a newer version of MurmurDB has written it");
+  const header: Header = JSON.parse(reader.text());
+  if (pathOf(nodeFolder, header) !== path) throw new Error("it has the content of another file");
+  return { header, records: recordsIn(reader) };
+}
+
+function* recordsIn(reader: Reader): Generator<Row> {
+  while (reader.remaining > 0) yield { key: reader.long(), value: reader.long() };
+}

@@ -1,0 +1,96 @@
+/**
+ * Folds the files of a node's archive into one more increment of its backup. The result is the backup that the node would
+ * have made at a cut, so the code that exports and restores backups needs to know nothing of the archive.
+ */
+import { readClockRecord } from "../../core/replica/hybrid-clock.js";
+import { lastReadyActorIn } from "../../core/replica/readiness.js";
+import { bucketOfRow, SPACE } from "../../core/replica/rows.js";
+import { kindOfStoredType, storedBuckets } from "../../core/replica/stored-buckets.js";
+import { publicNameOf } from "../../core/ring/generations.js";
+import { messageOf } from "../../util/text.js";
+import { type Backup, filesOf, type NodeBackup, timeOfMs } from "../storage/backup-folder.js";
+import { withBackup } from "../storage/backup-rows.js";
+import { choosePages, createTables, FIRST_FORMAT } from "../storage/format.js";
+import { connect } from "../storage/open.js";
+import { type ArchiveFile, markIn, pathOf, readFile } from "./files.js";
+import type { Replay } from "./reach.js";
+
+interface FoldOptions {
+  /** The folder of the backups. */
+  readonly dir: string;
+  readonly atMs: number;
+  /** The file to create. */
+  readonly increment: string;
+  /** If this is set, rows that an export of this bucket does not read are skipped. */
+  readonly bucket?: string | undefined;
+  /** Is awaited before each file. */
+  onProgress(share: number): Promise<void>;
+}
+
+export interface Folded {
+  readonly backup: Backup;
+  readonly skewMs: number | null;
+}
+
+export interface FoldFailure {
+  readonly reason: string;
+  readonly damaged?: ArchiveFile;
+}
+
+const CACHE_KIB = 64 * 1024;
+
+export async function fold(replay: Replay, options: FoldOptions): Promise<Folded | FoldFailure> {
+  const { node, backup, nodeFolder } = replay;
+  const { dir, atMs, increment, bucket, onProgress } = options;
+  const base = backup.nodes[node] as NodeBackup;
+  const files = replay.files.filter(({ endMs }) => endMs <= atMs);
+  const skipped = new Set(bucket === undefined ? [] : bucketsUnrelatedTo(bucket, replay, filesOf(dir, node, base)));
+  let settings = backup.file;
+  let skewMs: number | null = null;
+
+  const to = connect(increment);
+  try {
+    choosePages(to, FIRST_FORMAT);
+    to.exec(`PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF; PRAGMA cache_size = -${CACHE_KIB}`);
+    createTables(to, FIRST_FORMAT);
+    const put = to.prepare("REPLACE INTO rows (key, value) VALUES (?, coalesce(?, x''))");
+    to.exec("BEGIN");
+    for (const [index, file] of files.entries()) {
+      await onProgress(index / files.length);
+      let content: ReturnType<typeof readFile>;
+      try {
+        content = readFile(nodeFolder, file);
+      } catch (error) {
+        return { reason: `${pathOf(nodeFolder, file)} cannot be read (${messageOf(error)})`, damaged: file };
+      }
+      for (const { key, value } of content.records) {
+        if (key[0] !== SPACE.rows || !skipped.has(bucketOfRow(key))) put.run(key, value);
+      }
+      settings = content.header.settings ?? settings;
+      skewMs = content.header.skewMs;
+    }
+    to.exec("COMMIT");
+  } finally {
+    to.close();
+  }
+
+  return withBackup(filesOf(dir, node, { ...base, increment }), (storage) => {
+    if (markIn(storage)?.number === base.mark?.number) return { reason: "its backup may have later writes" };
+    const clock = readClockRecord(storage);
+    const isCopy = clock === undefined ? base.incarnation?.isCopy === true : clock.actor !== lastReadyActorIn(storage);
+    // The nodes' cuts are not quite simultaneous, so a higher bound that a peer remembers would prove nothing.
+    const incarnation = isCopy ? { isCopy, boundUs: 0 } : undefined;
+    const nodes = { [node]: { ...base, increment, incarnation } };
+    return { backup: { ...backup, time: timeOfMs(atMs), nodes, file: settings }, skewMs };
+  });
+}
+
+/** Any agreed bucket may have the outcome of a transaction, and a table is exported by another name than its bucket's. */
+function bucketsUnrelatedTo(name: string, { part }: Replay, files: readonly string[]): string[] {
+  const isOfTable = (bucket: string) => part.record?.state.buckets.get(publicNameOf(bucket))?.settings.dynamodb;
+  return withBackup(files, storedBuckets)
+    .filter(
+      ({ bucket, type }) => publicNameOf(bucket) !== name && !kindOfStoredType(type).isAgreed && !isOfTable(bucket),
+    )
+    .map(({ bucket }) => bucket);
+}

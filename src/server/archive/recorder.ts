@@ -1,0 +1,251 @@
+/**
+ * Records the changes of a store for the archive (files.ts), and ends a file at each cut.
+ *
+ * Writes never wait for the archive. Files that cannot be written wait in memory. When they are too many, or the clock is
+ * wrong, or the store was rebuilt, the run ends. The next run can be restored from the node's next backup on.
+ */
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import type { ArchiveStatus } from "../../api/reports/reports.js";
+import { ARCHIVE_STEP_MS, type ArchiveConfig, nextCutMs } from "../../core/config/archive.js";
+import type { ClusterConfig } from "../../core/config/cluster.js";
+import type { Cancel, NodeId, World, Write } from "../../core/ports.js";
+import { storedTokens } from "../../core/replica/token-table.js";
+import { type BackedUpFile, backedUpFile } from "../storage/backup-folder.js";
+import { BACKED_UP_SPACES } from "../storage/backup-rows.js";
+import type { SqliteStorage } from "../storage/storage.js";
+import { backupNotesIn } from "./backup-notes.js";
+import { Changes } from "./changes.js";
+import { type ArchiveFile, type Mark, markIn, markRecord } from "./files.js";
+import type { FolderOptions, WriteRequest, WriteResponse } from "./folder.js";
+import { noteStop } from "./stop-note.js";
+import { ArchiveThread } from "./thread.js";
+
+interface RecorderDependencies extends Pick<World, "clock" | "meter" | "log"> {
+  readonly config: ClusterConfig;
+  readonly archive: ArchiveConfig;
+  readonly id: NodeId;
+  readonly dataDir: string;
+  readonly storage: SqliteStorage;
+  /** The last file of a run that this process may continue. */
+  readonly last: ArchiveFile | undefined;
+  /** See `Node.clockCondition`. It is undefined while the node starts. */
+  clockCondition(): { readonly skewMs: number; readonly isWrong: boolean } | undefined;
+}
+
+type FileWriter = Pick<ArchiveThread, "write" | "isHung" | "close">;
+
+const TICK_MS = 1000;
+const STOP_POLL_MS = 10;
+const PRUNE_EVERY_MS = 60_000;
+/** A file of this size ends before its cut. */
+const FILE_BYTES = 4 * 1024 * 1024;
+const QUEUE_BYTES_MAX = 16 * FILE_BYTES;
+/** These are the files of about a day at an idle node. */
+const QUEUE_FILES_MAX = 10_000;
+
+export class Recorder {
+  private readonly writer: FileWriter;
+  /** The file that gets the changes. It is undefined between two runs. */
+  private current: Mark | undefined;
+  private changes = new Changes();
+  private cutMs = 0;
+  private identity = "";
+  private queue: WriteRequest[] = [];
+  private isWriting = false;
+  private isStopping = false;
+  private writeError: string | undefined;
+  private breakReason: string | undefined;
+  private writtenUntilMs: number;
+  private prunedMs: number;
+  private settings: BackedUpFile | undefined;
+  private revokedIds: readonly string[] = [];
+  /** The readings of the last ticks. `aheadMs` is the wall clock minus the monotonic one, and changes with a jump. */
+  private readings: { readonly skewMs: number; readonly aheadMs: number }[] = [];
+  private cancelTick: Cancel = () => {};
+
+  constructor(
+    private readonly dependencies: RecorderDependencies,
+    openWriter = (options: FolderOptions): FileWriter => new ArchiveThread(options),
+  ) {
+    const { config, archive, id, dataDir, storage, clock, last } = dependencies;
+    this.writer = openWriter({
+      root: archive.folder,
+      nodeFolder: join(archive.folder, config.cluster, id),
+      dataDir,
+      mayCreate: markIn(storage) === undefined,
+      diskReserveBytes: config.limits.diskReserveBytes,
+    });
+    this.writtenUntilMs = clock.wallMs();
+    this.prunedMs = clock.nowMs();
+    this.settings = backedUpFile(config);
+    storage.onDurable = (writes) => this.record(writes);
+
+    if (last !== undefined && nextCutMs(clock.wallMs()) >= last.endMs) {
+      this.beginRun({ run: last.run, number: last.number + 1 });
+      // The last file says that nothing changes before its cut. A file with an earlier end takes that back.
+      if (this.cutMs === last.endMs) this.endFile(this.cutMs - 1);
+    }
+    this.tick();
+  }
+
+  status(): ArchiveStatus {
+    const { clock, dataDir } = this.dependencies;
+    const lagMs = Math.max(0, Math.round(clock.wallMs() - this.writtenUntilMs));
+    const slowness = this.isWriting && lagMs > 2 * ARCHIVE_STEP_MS ? "its folder is slow or hung" : undefined;
+    const hasBackup = backupNotesIn(dataDir).some(({ mark }) => mark !== undefined && mark.run === this.current?.run);
+    return { lagMs, needsBackup: !hasBackup, failure: this.writeError ?? slowness ?? this.breakReason };
+  }
+
+  /** Closes the store, and then writes the last file unless the folder fails. */
+  close(onClosed: () => void): void {
+    const { storage, clock, dataDir } = this.dependencies;
+    this.cancelTick();
+    this.revokedIds = storedTokens(storage).revokedIds;
+    this.checkIdentity();
+    this.isStopping = true;
+
+    storage.close(() => {
+      const last = this.current && { ...this.current, endMs: this.cutMs };
+      this.endFile(this.cutMs);
+      const awaitWrites = (): void => {
+        if (this.isWriting && !this.writer.isHung) return void clock.after(STOP_POLL_MS, awaitWrites);
+        if (this.queue.length > 0) this.endRun("the node has stopped before its last files were written");
+        if (last !== undefined && this.current !== undefined) noteStop(dataDir, last);
+        this.queue = [];
+        this.writer.close();
+        onClosed();
+      };
+      awaitWrites();
+    });
+  }
+
+  private record(writes: ReadonlyMap<string, Write>): void {
+    // The timer may be late, and a change after a cut must not get into the file before it.
+    this.cutIfDue();
+    if (this.current === undefined) return;
+    for (const [mapKey, write] of writes) {
+      if (BACKED_UP_SPACES.includes(write.key[0] as number)) this.changes.add(mapKey, write);
+    }
+    if (this.changes.bytes >= FILE_BYTES) this.endFile(this.cutMs - 1);
+  }
+
+  private tick(): void {
+    const { clock, meter } = this.dependencies;
+    const isClockRight = this.checkClock();
+    this.cutIfDue();
+    if (this.current === undefined && this.queue.length === 0 && isClockRight) {
+      this.beginRun({ run: `${Math.floor(clock.wallMs())}-${randomBytes(4).toString("hex")}`, number: 0 });
+    }
+    this.writeNext();
+
+    const { lagMs, needsBackup } = this.status();
+    meter.gauge("murmur_archive_lag_seconds", lagMs / 1000);
+    meter.gauge("murmur_archive_needs_backup", Number(needsBackup));
+    this.cancelTick = clock.after(TICK_MS - (clock.wallMs() % TICK_MS), () => this.tick());
+  }
+
+  /** A wrong clock would put a bad write into the file of an earlier time, so it ends the run. */
+  private checkClock(): boolean {
+    const { clock, config, clockCondition } = this.dependencies;
+    const { skewMs = Number.POSITIVE_INFINITY, isWrong = false } = clockCondition() ?? {};
+    const aheadMs = clock.wallMs() - clock.nowMs();
+    this.readings = [...this.readings, { skewMs, aheadMs }].slice(-ARCHIVE_STEP_MS / TICK_MS);
+    if (!isWrong && this.jumpMs() <= config.limits.clockSkewMsMax) return true;
+    this.prunedMs = clock.nowMs();
+    this.endRun("the node's clock is wrong or has jumped");
+    return false;
+  }
+
+  private jumpMs(): number {
+    const aheadMs = this.readings.map((reading) => reading.aheadMs);
+    return Math.max(...aheadMs) - Math.min(...aheadMs);
+  }
+
+  private checkIdentity(): void {
+    if (this.dependencies.storage.identity() !== this.identity) this.endRun("the store was rebuilt");
+  }
+
+  private cutIfDue(): void {
+    const wallMs = this.dependencies.clock.wallMs();
+    if (this.current === undefined || wallMs < this.cutMs) return;
+    this.checkClock();
+    this.endFile(this.cutMs);
+    this.cutMs = nextCutMs(wallMs);
+  }
+
+  private beginRun(first: Mark): void {
+    const { clock, storage } = this.dependencies;
+    this.cutMs = nextCutMs(clock.wallMs());
+    this.identity = storage.identity();
+    this.breakReason = undefined;
+    this.beginFile(first);
+  }
+
+  private endRun(reason: string): void {
+    if (this.current === undefined) return;
+    this.current = undefined;
+    this.breakReason = reason;
+    this.dependencies.log.warn(`the archive has a gap until this node's next backup: ${reason}`);
+  }
+
+  private beginFile(mark: Mark): void {
+    const { storage } = this.dependencies;
+    this.current = mark;
+    this.changes = new Changes();
+    if (this.isStopping) return;
+    // If this commit fails, a backup has an earlier mark, and more files are replayed over it.
+    storage.commit([markRecord(mark, this.identity)], () => {});
+    storage.release();
+  }
+
+  private endFile(endMs: number): void {
+    if (!this.isStopping) {
+      this.revokedIds = storedTokens(this.dependencies.storage).revokedIds;
+      this.checkIdentity();
+    }
+    const queuedBytes = this.queue.reduce((sum, { changes }) => sum + changes.length, 0);
+    if (queuedBytes > QUEUE_BYTES_MAX || this.queue.length > QUEUE_FILES_MAX) this.endRun("too many changes wait");
+    const { current, revokedIds, settings } = this;
+    if (current === undefined) return;
+
+    // A slow ping looks like skew, so the best of the recent readings counts.
+    const skewMs = Math.min(...this.readings.map((reading) => reading.skewMs)) + this.jumpMs();
+    const header = { ...current, endMs, skewMs: Number.isFinite(skewMs) ? skewMs : null, revokedIds, settings };
+    this.queue.push({ header, changes: this.changes.finish() });
+    this.settings = undefined;
+    this.beginFile({ run: current.run, number: current.number + 1 });
+    this.writeNext();
+  }
+
+  private writeNext(): void {
+    const { clock, archive } = this.dependencies;
+    const [request] = this.queue;
+    if (request === undefined || this.isWriting) return;
+    const isPruneDue = !this.isStopping && clock.nowMs() - this.prunedMs >= PRUNE_EVERY_MS;
+    if (isPruneDue) this.prunedMs = clock.nowMs();
+    const keepSinceMs = isPruneDue ? clock.wallMs() - archive.keepMs : undefined;
+    this.isWriting = true;
+    this.writer.write({ ...request, keepSinceMs }, (response) => this.onWritten(request, response));
+  }
+
+  /** After an error, the next tick tries again. */
+  private onWritten({ header }: WriteRequest, { error, isBreak }: WriteResponse): void {
+    const { log, archive } = this.dependencies;
+    if (error !== this.writeError) {
+      if (error === undefined) log.info("the archive is written again");
+      else log.warn(`the archive cannot be written: ${error}`, { folder: archive.folder });
+    }
+    this.isWriting = false;
+    this.writeError = error;
+
+    if (error === undefined) {
+      this.writtenUntilMs = header.endMs;
+      this.queue.shift();
+      this.writeNext();
+    } else if (isBreak) {
+      this.queue = [];
+      this.endRun(error);
+    }
+  }
+}

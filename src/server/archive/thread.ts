@@ -1,0 +1,48 @@
+/**
+ * Sends one file at a time to the archive's thread, and starts that thread again if it has ended.
+ */
+import type { Worker } from "node:worker_threads";
+import { ThreadFile } from "../system/threads.js";
+import type { FolderOptions, WriteRequest, WriteResponse } from "./folder.js";
+
+const THREAD = new ThreadFile(new URL("./worker.js", import.meta.url));
+const HUNG_MS = 3000;
+
+export class ArchiveThread {
+  private worker: Worker | undefined;
+  private pending: { readonly sentMs: number; readonly done: (response: WriteResponse) => void } | undefined;
+
+  constructor(private readonly options: FolderOptions) {}
+
+  get isHung(): boolean {
+    return this.pending !== undefined && performance.now() - this.pending.sentMs > HUNG_MS;
+  }
+
+  write(request: WriteRequest, done: (response: WriteResponse) => void): void {
+    this.pending = { sentMs: performance.now(), done };
+    process.on("exit", this.killIfHung);
+    const onEnd = (error: string) => {
+      this.worker = undefined;
+      this.onResponse({ error });
+    };
+    this.worker ??= THREAD.start({ workerData: this.options }, { onMessage: this.onResponse, onEnd });
+    this.worker?.postMessage(request);
+  }
+
+  close(): void {
+    void this.worker?.terminate();
+    this.worker?.unref();
+  }
+
+  private readonly onResponse = (response: WriteResponse): void => {
+    const { pending } = this;
+    this.pending = undefined;
+    process.off("exit", this.killIfHung);
+    pending?.done(response);
+  };
+
+  /** An exiting process waits for its threads, so one that is stuck in a system call would keep it for ever. */
+  private readonly killIfHung = (): void => {
+    if (this.isHung) process.kill(process.pid, "SIGKILL");
+  };
+}
