@@ -60,6 +60,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "CPU time of GetItem and PutItem, beside an agreed bucket over our HTTP, and dynalite",
       load: () => import("./dynamodb/items.js"),
     },
+    archive: {
+      purpose: "writes and transactions with and without the archive, and its fold at two sizes",
+      load: () => import("./archive/archive.js"),
+    },
     feed: {
       purpose: "writes with and without a feed, the delay to its reader, duplicates, and catching up",
       load: () => import("./feed/feed.js"),

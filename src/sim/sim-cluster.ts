@@ -57,6 +57,8 @@ export interface SimClusterOptions {
   readonly coalesceMs?: number | undefined;
   readonly limits?: Partial<Limits>;
   readonly durability?: ClusterConfig["durability"];
+  /** Makes transactions wait at the cuts. Simulated nodes write no files. */
+  readonly archive?: ClusterConfig["archive"];
   /** How long a group commit takes. */
   readonly commitMs?: number;
   /** Whether each start is a bootstrap (`--new-cluster`). */
@@ -367,6 +369,7 @@ function configOf(options: SimClusterOptions): ClusterConfig {
     partitions: options.partitions ?? 16,
     data: "",
     durability: options.durability ?? "group",
+    ...(options.archive && { archive: options.archive }),
     nodes,
     buckets: new Map(named.map(([name, settings]) => [name, { ...defaults, ...settings }])),
     defaults,

@@ -42,8 +42,8 @@ async function writeAcrossCut(): Promise<number> {
     const write = { beganMs: Date.now(), endedMs: Number.POSITIVE_INFINITY };
     const key = String(history.push(write) - 1);
     if ((await cluster.put("n1", "orders", key, key, "?w=QUORUM")).status < 300) write.endedMs = Date.now();
-    const writes = ["a", "b"].map((account) => ({ bucket: "accounts", key: account, value: btoa(key) }));
-    await cluster.call("POST", "n2", "/v1/transactions", Buffer.from(JSON.stringify({ writes })), {
+    const writes = ["a", "b"].map((account) => ({ bucket: "accounts", key: account, json: key }));
+    await cluster.call("POST", "n2", "/v1/transaction", Buffer.from(JSON.stringify({ writes })), {
       "content-type": "application/json",
     });
     await thinkTime();

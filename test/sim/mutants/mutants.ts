@@ -1,6 +1,7 @@
 /** All mutants, but for those of Raft, which core/cluster-log/raft.test.ts kills. */
 
 import { AGREEMENT_MUTANTS } from "./agreement-mutants.js";
+import { ARCHIVE_MUTANTS } from "./archive-mutants.js";
 import { BACKUP_EXPORT_MUTANTS } from "./backup-export-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
@@ -65,6 +66,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DEFINITION_MUTANTS,
   ...SLOW_MUTANTS,
   ...BACKUP_EXPORT_MUTANTS,
+  ...ARCHIVE_MUTANTS,
   ...FEED_MUTANTS,
   ...DEAD_VALUE_MUTANTS,
   ...LAYOUT_MUTANTS,

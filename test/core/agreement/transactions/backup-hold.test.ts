@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ARCHIVE_STEP_MS, nextCutMs } from "../../../../src/core/config/archive.js";
 import { DEFAULT_HEDGE } from "../../../../src/core/config/cluster.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { Delete, Put } from "../../../../src/core/crdt/operation.js";
@@ -12,6 +13,7 @@ import { ownersIn, partitionOf } from "../../../../src/core/ring/layout.js";
 import { SimCluster, type SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
 import { utf8 } from "../../../../src/util/bytes.js";
 import { tokenOf } from "../../../../src/util/hash.js";
+import { SLOW } from "../../../slow.js";
 
 const HOLD_MS = 20_000;
 /** Longer than a hold waits for running attempts. */
@@ -86,12 +88,12 @@ class Scene {
   }
 
   /** Copies the disks of one key's owners, and later all others. Returns the two values after a restore. */
-  restored({ owners }: Placed, between: () => void = () => {}): string[] {
+  restored({ owners }: Placed, between: () => void = () => {}, apartMs = 3000): string[] {
     const { cluster } = this;
     for (const node of owners) cluster.disk(node).copy();
     cluster.network.distanceMs = () => 0;
     between();
-    cluster.run(3000);
+    cluster.run(apartMs);
     for (const node of cluster.ids) if (!owners.includes(node)) cluster.disk(node).copy();
     for (const node of cluster.ids) {
       cluster.crash(node);
@@ -239,4 +241,48 @@ test("a node that is no member does not get round the hold", () => {
     scene.restored(scene.first, () => scene.transact("n5")),
     ["old", "old"],
   );
+});
+
+/** A transaction begins `beginMs` after the cut of the `early` key's replica, whose clock is 20 ms ahead of the others. */
+function restoredAtCut(hasArchive: boolean, early: "first" | "other", beginMs: number): string {
+  const skewMs = 20;
+  const scene = new Scene(hasArchive ? { archive: { folder: "", keepMs: 0 } } : {});
+  const { cluster } = scene;
+  const wallMs = cluster.clock.wallMs();
+  const untilCutMs = nextCutMs(wallMs) - skewMs - wallMs;
+  for (const node of scene[early].owners) cluster.nodeClock(node).jump(skewMs);
+  cluster.clock.after(untilCutMs + beginMs, () => scene.transact());
+  cluster.run(untilCutMs);
+  return String(scene.restored(scene[early], () => {}, skewMs));
+}
+
+test("a transaction is whole at a cut of the archive, although the clocks differ", SLOW, () => {
+  assert.equal(restoredAtCut(false, "first", 0), "old,new");
+  const outcomes = (["first", "other"] as const).flatMap((early) =>
+    [-20, -12, -8, -4, 0, 4].map((beginMs) => restoredAtCut(true, early, beginMs)),
+  );
+  assert.deepEqual(new Set(outcomes), new Set(["old,old", "new,new"]));
+});
+
+test("the cuts of the archive cost transactions less than a twentieth of their rate", SLOW, (context) => {
+  const [off, on] = [{}, { archive: { folder: "", keepMs: 0 } }].map((options) => {
+    const scene = new Scene({ ...options, commitMs: 5 });
+    const { clock } = scene.cluster;
+    const latenciesMs: number[] = [];
+    for (const endMs = clock.nowMs() + ARCHIVE_STEP_MS; clock.nowMs() < endMs; ) {
+      const beganMs = clock.nowMs();
+      scene.transact();
+      scene.cluster.runUntil(() => scene.commits > latenciesMs.length);
+      latenciesMs.push(clock.nowMs() - beganMs);
+    }
+    latenciesMs.sort((a, b) => b - a);
+    return {
+      commits: scene.commits,
+      p99Ms: latenciesMs[Math.floor(scene.commits / 100)] ?? 0,
+      maxMs: latenciesMs[0] ?? 0,
+    };
+  });
+  context.diagnostic(JSON.stringify({ off, on }));
+  assert.ok(off !== undefined && on !== undefined);
+  assert.ok(on.commits > 0.95 * off.commits && on.p99Ms < 1.1 * off.p99Ms && on.maxMs <= off.maxMs + 50);
 });

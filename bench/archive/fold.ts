@@ -1,0 +1,54 @@
+/** Writes the archive of one node without a cluster, and times its fold over an empty backup. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { ARCHIVE_STEP_MS } from "../../src/core/config/archive.js";
+import { encodeRow, orderedToken, ownRecord } from "../../src/core/replica/rows.js";
+import { Changes } from "../../src/server/archive/changes.js";
+import { markRecord } from "../../src/server/archive/files.js";
+import { fold } from "../../src/server/archive/fold.js";
+import { ArchiveFolder } from "../../src/server/archive/folder.js";
+import { replaysOf } from "../../src/server/archive/reach.js";
+import { NO_BYTES, utf8 } from "../../src/util/bytes.js";
+import { tokenOf } from "../../src/util/hash.js";
+import { closingAfter, temporaryFolder } from "../shared/closing.js";
+
+const FILES = 100;
+const RUN = "0-00000000";
+
+export function foldSeconds(records: number, valueAt: (count: number) => string): Promise<number> {
+  return closingAfter(async (keep) => {
+    const { path: root } = keep(temporaryFolder());
+    const folder = new ArchiveFolder({
+      root,
+      nodeFolder: join(root, "n1"),
+      dataDir: root,
+      mayCreate: true,
+      diskReserveBytes: 0,
+    });
+    for (let number = 0; number < FILES; number++) {
+      const header = { run: RUN, number, endMs: (number + 1) * ARCHIVE_STEP_MS, skewMs: 0, revokedIds: [] };
+      const changes = new Changes();
+      changes.add("mark", markRecord(header, ""));
+      for (let count = number; count < records; count += FILES) {
+        const key = utf8(`key ${count}`);
+        const row = encodeRow({
+          placement: 0,
+          token: orderedToken(tokenOf(key)),
+          bucket: "plain",
+          key,
+          sort: NO_BYTES,
+        });
+        changes.add(String(count), ownRecord(row, utf8(valueAt(count))));
+      }
+      assert.deepEqual(folder.write({ header, changes: changes.finish() }), {});
+    }
+
+    const n1 = { rows: 0, written: 0, gone: 0, damaged: 0, bytes: 0, chain: [], mark: { run: RUN, number: 0 } };
+    const beganMs = performance.now();
+    const [replay] = replaysOf(root, [{ format: 1, time: "", cluster: "bench", nodes: { n1 } }], root);
+    assert.ok(replay !== undefined);
+    const options = { dir: root, atMs: replay.toMs, increment: join(root, "n1.db"), onProgress: async () => {} };
+    assert.ok("backup" in (await fold(replay, options)));
+    return (performance.now() - beganMs) / 1000;
+  });
+}
