@@ -69,7 +69,7 @@ export function configOf(file: Settings): ClusterConfig | undefined {
 
 /** Addresses and paths are only parsed: a test must not listen, connect or write wherever they point. */
 export function mayRun([[steps]]: Extreme): boolean {
-  return !/^(host|bind|http|peer|admin|data|merge|ca|cert|key|\w+File)$/.test(steps.at(-1) as string);
+  return !/^(host|bind|http|peer|admin|data|folder|merge|ca|cert|key|\w+File)$/.test(steps.at(-1) as string);
 }
 
 /** Up to `count` extremes of each setting, by chance. A limit has two. */
