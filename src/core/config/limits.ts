@@ -155,7 +155,12 @@ const EDGE_LIMITS = {
     10_000_000,
     "the most records that the replicas read for one page of a list; a bucket with few keys gets a short page, and the list goes on from there",
   ),
-  listRangesMax: limit(64, 1, 1024, "the most partitions that one list reads at once"),
+  listRangesMax: limit(
+    64,
+    1,
+    1024,
+    "the most partitions that one list reads at once; a slow list reads 16 times as many if they are nearly empty",
+  ),
 
   rangeItemsMax: limit(1000, 1, 10_000, "the most cells on one page of a range read"),
   rangeBytesMax: limit(

@@ -192,6 +192,10 @@ export function list(parts: CoordinatorParts, request: ListRequest, done: (outco
 const WAVE_GROWTH = 4;
 /** The page of one partition has at most twice its share of the keys, and this number more. */
 const SPARE_KEYS = 16;
+/** Once a page has taken this long, round trips cost more than scans of nearly empty partitions that are not needed. */
+const SLOW_PAGE_MS = 50;
+/** A wave of such partitions may have this multiple of `listRangesMax`. */
+const SPARSE_WAVE_FACTOR = 16;
 
 class ListPath {
   private readonly parts: BatchingParts;
@@ -203,6 +207,7 @@ class ListPath {
   private cursor: Uint8Array | undefined;
   private hasAdvanced = false;
   private rowsSeen = 0;
+  private partitionsSeen = 0;
   private width = 1;
   /** How many keys on which the owners differ are read at once. */
   private disputedMax: number;
@@ -280,7 +285,19 @@ class ListPath {
   /** Gives the next wave as many partitions as are needed for the missing keys, if they are as full as these. */
   private adjustWidth(found: number, partitions: number): void {
     const needed = found === 0 ? Number.POSITIVE_INFINITY : Math.ceil((this.sought * partitions) / found);
-    this.width = Math.max(1, Math.min(needed, this.width * WAVE_GROWTH, this.parts.limits.listRangesMax));
+    const grown = Math.min(this.width * WAVE_GROWTH, this.parts.limits.listRangesMax);
+    this.partitionsSeen += partitions;
+    this.width = Math.max(1, Math.min(needed, Math.max(grown, this.sparseWidth())));
+  }
+
+  /** For a slow page, the number of partitions that probably have no more rows together than one scan may read. */
+  private sparseWidth(): number {
+    if (this.time.elapsedMs < SLOW_PAGE_MS) return 0;
+    const { scanRowsMax, listRangesMax } = this.parts.limits;
+    // The rest of a partition behind a key may be empty in a full bucket too.
+    const wholePartitions = this.partitionsSeen - (this.request.after?.key.length ? 1 : 0);
+    const fitting = Math.floor((scanRowsMax * wholePartitions) / (this.rowsSeen + 1));
+    return Math.min(fitting, SPARSE_WAVE_FACTOR * listRangesMax);
   }
 
   /** Reads the keys on which the owners differ, in one batch, and no more of them than have room in it. */

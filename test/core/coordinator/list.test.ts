@@ -104,6 +104,26 @@ test("an empty bucket is one empty page with no next", () => {
   assert.deepEqual(page(cluster, "n1"), { ok: true, keys: [], next: undefined });
 });
 
+test("four keys in 1,024 partitions take few pages with 200 ms between the nodes", SLOW, () => {
+  const cluster = clusterOf({ partitions: 1024 });
+  const keys = keysNamed(4);
+  put(cluster, "n1", keys);
+  put(cluster, "n1", keysNamed(200), "other");
+  cluster.network.distanceMs = () => 200;
+
+  for (const [keysMax, pagesMax] of [
+    [100, 1],
+    [1, 9],
+  ] as const) {
+    let pages = 0;
+    assert.deepEqual(
+      listAll(cluster, "n2", { keysMax }, () => pages++),
+      inTokenOrder(keys),
+    );
+    assert.ok(pages <= pagesMax, `${pages} pages of ${keysMax}`);
+  }
+});
+
 test("buckets with the same keys do not mix in a listing", () => {
   // All rows of one token lie together, so a position must contain the bucket too.
   const cluster = clusterOf({ partitions: 1, limits: { scanRowsMax: 16 } });
