@@ -93,6 +93,7 @@ export const ABILITIES = [
   "redis", // rows of that type, the operation `edit-redis` and its answers
   "redis-databases", // keys that are not UTF-8 (util/redis-keys.ts), and the edits that look at the value
   "reverse-range", // the message of that name
+  "same-state", // the message `conditional-read`
   "segments", // the message `sync-span`, and the answer `crowded` to `sync-blocks`
   "settings", // all buckets in the handshake, unless they do not fit
   "stopping", // the message of that name

@@ -1,7 +1,7 @@
 /**
  * The keys of simulated clients are numbers. This file turns each number into a bucket, a key and a sort key.
  *
- * A cell of a row is a register or a counter with a sort key. Each cell has a number of its own, so the checkers treat
+ * A cell of a row is a register, a counter or a set with a sort key. Each cell has a number of its own, so the checkers treat
  * it like any other key. Example: 2000103 is the cell with sort key "3" in row 1.
  */
 
@@ -12,12 +12,12 @@ import { utf8 } from "../util/bytes.js";
 const FIRST_CELL = 2_000_000;
 /** The most cells in one row. */
 const CELLS_MAX = 100;
-/** Rows from this one on have counters as cells. */
-const FIRST_COUNTER_ROW = 50;
+/** The rows whose cells are counters and sets. Those before them have registers. */
+const TYPED_ROWS = { counter: 50, set: 51 } as const;
+export type CellType = keyof typeof TYPED_ROWS;
 
 /** A bucket is named after its type (`SimClusterOptions.types`). Only the bucket of registers, `BUCKET`, is not. */
 export const ROW_BUCKET = ROW;
-export const COUNTER_ROW_BUCKET = `${ROW} of counter`;
 /** The bucket of registers with agreed writes. */
 export const AGREED_BUCKET = "agreed";
 export const BUCKET = "b";
@@ -36,12 +36,13 @@ export function isCell(key: number): boolean {
   return key >= FIRST_CELL;
 }
 
-export function counterCellOf(cell: number): number {
-  return cellOf(FIRST_COUNTER_ROW, cell);
+export function typedCellOf(type: CellType, cell: number): number {
+  return cellOf(TYPED_ROWS[type], cell);
 }
 
-export function isCounterCell(key: number): boolean {
-  return key >= counterCellOf(0);
+/** The type of a cell, or undefined for a register. */
+export function typeOfCell(key: number): CellType | undefined {
+  return (["set", "counter"] as const).find((type) => key >= typedCellOf(type, 0));
 }
 
 /** The number of the row's first cell; it stands for the row. */
@@ -65,7 +66,8 @@ export function addressOf(key: number, bucket = BUCKET): Address {
 }
 
 export function rowBucketOf(key: number): string {
-  return isCounterCell(key) ? COUNTER_ROW_BUCKET : ROW_BUCKET;
+  const type = typeOfCell(key);
+  return type === undefined ? ROW_BUCKET : `${ROW} of ${type}`;
 }
 
 /** The buckets of drop-clients.ts. */

@@ -7,10 +7,10 @@ import { DEFAULT_LIMITS } from "../core/config/limits.js";
 import { latticesOf } from "../core/node/buckets.js";
 import { type NodeId, type Row, StorageDamage } from "../core/ports.js";
 import { PEERS_PER_INTERVAL } from "../core/repair/rotation.js";
-import { ALL_ROWS, bucketOfRow, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
+import { ALL_ROWS, bucketOfRow, encodeRecord, partitionOfRow, placementOfRow } from "../core/replica/rows.js";
 import { publicNameOf } from "../core/ring/generations.js";
 import { type Layout, ownersIn } from "../core/ring/layout.js";
-import { bytesToMapKey, equalBytes } from "../util/bytes.js";
+import { bytesToMapKey, equalBytes, NO_BYTES } from "../util/bytes.js";
 import { AGREED_BUCKET, DROP_BUCKETS } from "./cells.js";
 import type { Shape } from "./script/script.js";
 import { deadRow } from "./script/short-limits.js";
@@ -85,6 +85,17 @@ export function overBound(cluster: SimCluster): string | undefined {
       .usage()
       .find(({ amount, most }) => amount > most);
     if (over !== undefined) return `${node} has ${over.amount} ${over.name}, and the limit is ${over.most}`;
+  }
+  return undefined;
+}
+
+/** Which node would serve a state from its cache that its disk does not have; undefined if none. */
+export function staleCache(cluster: SimCluster): string | undefined {
+  for (const node of cluster.ids.filter((each) => cluster.runs(each))) {
+    for (const [row, state] of cluster.member(node).cachedStates()) {
+      if (!equalBytes(cluster.disk(node).peek(row) ?? NO_BYTES, encodeRecord(row, state)))
+        return `${node} caches another state of row ${Buffer.from(row).toString("hex")} than it stores`;
+    }
   }
   return undefined;
 }

@@ -31,6 +31,7 @@ const METERED: readonly (readonly [probe: string, metric: string, labels?: Label
   ["a hedge was wasted", "murmur_hedges_total", { outcome: "wasted" }],
   ["the budget refused a hedge", "murmur_hedges_total", { outcome: "refused" }],
   ["a read was coalesced", "murmur_reads_coalesced_total"],
+  ["a replica had the cached collection", "murmur_conditional_reads_total", { outcome: "same" }],
   ["requests were gathered", "murmur_requests_gathered_total"],
   ["increments were written together", "murmur_increments_coalesced_total"],
   ["a breaker opened", "murmur_breaker_openings_total"],

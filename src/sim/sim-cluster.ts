@@ -22,6 +22,7 @@ import type { FindOutcome, FindRequest } from "../core/indexes/find.js";
 import type { PeerSettings } from "../core/membership/peer-settings.js";
 import { Node } from "../core/node/node.js";
 import type { Log, NodeId } from "../core/ports.js";
+import type { CacheBounds } from "../core/replica/collection-cache.js";
 import { computeLayout, isRefusal, type Layout, partitionOf } from "../core/ring/layout.js";
 import { layoutSpecOf } from "../core/ring/ring.js";
 import { firstTopology, type Topology } from "../core/ring/topology.js";
@@ -56,6 +57,7 @@ export interface SimClusterOptions {
   /** How long increments are coalesced in the bucket `counter`. */
   readonly coalesceMs?: number | undefined;
   readonly limits?: Partial<Limits>;
+  readonly cacheBounds?: CacheBounds;
   readonly durability?: ClusterConfig["durability"];
   /** Makes transactions wait at the cuts. Simulated nodes write no files. */
   readonly archive?: ClusterConfig["archive"];
@@ -144,7 +146,7 @@ export class SimCluster {
       random: this.random.fork(`${id}/${node.starts}`),
       transport: this.network.port(id),
     };
-    const { newCluster = false, hasLog } = this.options;
+    const { newCluster = false, hasLog, cacheBounds } = this.options;
     const peerSettings = this.options.peerSettings?.(id);
     const { config, layout } = this;
     const onFatal = (message: string) => {
@@ -159,6 +161,7 @@ export class SimCluster {
       newCluster,
       peerSettings,
       hasLog,
+      cacheBounds,
       onState: ({ state }) => this.options.onState?.(id, state),
       onFatal,
       storeFacts: () => "",

@@ -11,7 +11,7 @@ import { ROWS_BEFORE_FEED } from "../core/feed/journals.js";
 import type { NodeId } from "../core/ports.js";
 import { utf8 } from "../util/bytes.js";
 import { AgreedClients } from "./agreed-clients.js";
-import { AGREED_BUCKET, addressOf, BUCKET, COUNTER_ROW_BUCKET, isCell, ROW_BUCKET } from "./cells.js";
+import { AGREED_BUCKET, addressOf, BUCKET, isCell, ROW_BUCKET, rowBucketOf } from "./cells.js";
 import { ModelledKeys, modelsOf } from "./checkers/all-models.js";
 import type { CheckCounts } from "./checkers/checks.js";
 import { ClearChecker } from "./checkers/clears.js";
@@ -33,12 +33,14 @@ import {
   isDoubt,
   isRemoval,
   overBound,
+  staleCache,
   whyDiverged,
 } from "./invariants.js";
 import { LeaderAmbush } from "./leader-ambush.js";
 import { Operator } from "./operator.js";
 import { probesOf } from "./probes.js";
 import { SimRandom } from "./random.js";
+import { ROTTEN_KEYS } from "./script/draw-faults.js";
 import { hasOtherReplications } from "./script/draw-layouts.js";
 import { scrubsSoon } from "./script/draw-rot.js";
 import { type Fault, faultText, type Script, type ScriptStep, UPDATED_TYPES } from "./script/script.js";
@@ -129,6 +131,8 @@ class Simulation {
       onState: (node, state) => this.logChecker.onState(node, state, this.cluster.member(node).clusterLog?.leader),
       onFatal: (node, message) => this.onFatal(node, message),
     });
+    for (const node of this.cluster.ids.slice(0, shape.nodesWithoutDigests ?? 0))
+      this.cluster.network.lacking.set(node, ["same-state"]);
     this.faults = new Faults(
       this.cluster,
       script.seed,
@@ -153,7 +157,7 @@ class Simulation {
     const { violations, checks } = this.checker;
     const models = modelsOf({ ...limits, ...time, owners, violations, checks, noted });
     this.logChecker = new ClusterLogChecker(violations, noted, checks);
-    this.rows = new RowChecker(script, this.checker, models.counter, this.noted);
+    this.rows = new RowChecker(script, this.checker, models, this.noted);
     this.modelledKeys = new ModelledKeys(script, this.cluster, this.owners, models, LAST_DEADLINE_MS);
     this.workload = new Workload({
       ...this.hostFor("workload"),
@@ -161,6 +165,7 @@ class Simulation {
       rows: this.rows,
       clears: new ClearChecker(this.cluster, this.checker, clocks, losses),
       models,
+      readsElements: shape.cacheBounds !== undefined,
       judgeAt: (node) => this.judgeAt(node),
       totalPausedMs: (node) => this.faults.totalPausedMs(node),
     });
@@ -203,6 +208,7 @@ class Simulation {
       this.apply(step);
       const wrong =
         this.checker.violations[0] ??
+        (["damage", ROTTEN_KEYS].some((kind) => this.faults.counts.has(kind)) ? undefined : staleCache(cluster)) ??
         (index % BOUNDS_EVERY === 0 ? this.overBound() : undefined) ??
         (index % DISKS_EVERY === 0 ? missingEntry(cluster, this.checker.checks) : undefined);
       if (wrong !== undefined) return wrong;
@@ -502,7 +508,9 @@ function clusterOf(
       ...(steps.some(({ deed }) => "clear" in deed || ("operation" in deed && isCell(deed.operation.key)))
         ? [ROW_BUCKET]
         : []),
-      ...(steps.some(({ deed }) => "change" in deed && isCell(deed.change.key)) ? [COUNTER_ROW_BUCKET] : []),
+      ...new Set(
+        steps.flatMap(({ deed }) => ("change" in deed && isCell(deed.change.key) ? rowBucketOf(deed.change.key) : [])),
+      ),
     ],
     place: (index) => ({ datacenter: `dc${1 + (index % datacenters)}`, rack: `r${index + 1}` }),
     clock: (index) => clocks[index] ?? {},

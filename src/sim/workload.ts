@@ -19,6 +19,7 @@ import type { Checker, OperationStart } from "./checkers/registers.js";
 import { type PageAsked, type RowChecker, requestOf } from "./checkers/row-checker.js";
 import { ClientClocks } from "./client-clocks.js";
 import type { ClientHost } from "./client-host.js";
+import { wholeViewOf } from "./element-reads.js";
 import type { Clearing, Operation, RangeReading, UpdatedType, UpdateRequest } from "./script/script.js";
 import { type Outcome, okText } from "./trace.js";
 
@@ -35,6 +36,7 @@ interface WorkloadHost extends ClientHost {
   readonly rows: RowChecker;
   readonly clears: ClearChecker;
   readonly models: Readonly<Record<UpdatedType, Model>>;
+  readonly readsElements: boolean;
   /** The process that decides what has expired at a node; undefined if its clock has just gone far back. */
   judgeAt(node: NodeId): string | undefined;
   /** How long a node has been paused so far. */
@@ -245,10 +247,14 @@ export class Workload {
     const { type, key, level, deadlineMs, readRepair } = change;
     const onView = models[type].read(asked, readRepair);
     const done = this.expect(change, asked.name, node, tryNumber);
-    cluster.member(node).read({ ...addressOf(key, type), level, deadlineMs, hedge, readRepair }, (outcome) => {
-      if (outcome.ok) onView(outcome.view);
-      done(outcome);
-    });
+    // The first client always reads whole values, which come from the disks.
+    const isInParts = this.host.readsElements && change.client > 0;
+    cluster
+      .member(node)
+      .read({ ...addressOf(key, type), level, deadlineMs, hedge, readRepair, isInParts }, (outcome) => {
+        if (outcome.ok) onView(wholeViewOf(type, outcome.view));
+        done(outcome);
+      });
   }
 
   private change(change: UpdateRequest, asked: ClientOperation, node: NodeId, tryNumber: number): void {

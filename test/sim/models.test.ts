@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Level } from "../../src/core/config/limits.js";
 import { type Context, contextUpTo, EMPTY_CONTEXT } from "../../src/core/crdt/causal-context.js";
-import { cellOf, counterCellOf } from "../../src/sim/cells.js";
+import { cellOf, typedCellOf } from "../../src/sim/cells.js";
 import { type Models, modelsOf } from "../../src/sim/checkers/all-models.js";
 import { Checks } from "../../src/sim/checkers/checks.js";
 import { CounterModel } from "../../src/sim/checkers/counter-model.js";
@@ -298,7 +298,7 @@ class RowClients {
       idKeptMs: 3000,
       carrierAgeMaxMs: 1000,
     });
-    this.rows = new RowChecker({ steps }, this.checker, this.counters, new Set());
+    this.rows = new RowChecker({ steps }, this.checker, { counter: this.counters, set: this.counters }, new Set());
   }
 
   add(cell: number, by: number): void {
@@ -367,7 +367,7 @@ test("a range has every acknowledged cell, in order, unless a later delete may h
 });
 
 test("a range of counters has all acknowledged additions, and a missing cell counts as 0", () => {
-  const clients = new RowClients([0, 1, 2].map(counterCellOf) as [number, number, number]);
+  const clients = new RowClients([0, 1, 2].map((cell) => typedCellOf("counter", cell)) as [number, number, number]);
   const [first, second] = clients.cells;
   clients.add(first, 2);
   clients.add(second, 3);

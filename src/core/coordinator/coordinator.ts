@@ -19,6 +19,7 @@ import type { AnyLattice } from "../crdt/registry.js";
 import type { Seen } from "../crdt/seen.js";
 import { CLIENT, type Stamp, stampAfter } from "../crdt/stamp.js";
 import type { Cancel, Clock, Meter, NodeId } from "../ports.js";
+import type { CollectionCache } from "../replica/collection-cache.js";
 import type { EntryAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import type { LostData } from "../replica/lost-data.js";
@@ -71,6 +72,7 @@ export interface CoordinatorParts {
   readonly limits: Limits;
   readonly hybridClock: HybridClock;
   readonly entryAges: EntryAges;
+  readonly collections: Pick<CollectionCache, "expected" | "stateOf">;
   readonly latencies: Latencies;
   /** Pays for hedged requests: it keeps the extra load to a few percent (Dean and Barroso 2013). */
   readonly budget: TokenBucket;
@@ -110,6 +112,8 @@ export interface CoordinatorParts {
   readonly isBeforeAgreement: (node: NodeId) => boolean;
   /** Why values of agreed buckets cannot have a `ttl` yet; undefined when they can. */
   readonly expiryRefusal: () => string | undefined;
+  /** Whether a node is connected and understands `conditional-read`. */
+  readonly canReadConditionally: (node: NodeId) => boolean;
   /** Whether a node is connected and understands `reverse-range`. */
   readonly canReadReverse: (node: NodeId) => boolean;
   /** Whether a node is connected and knows the field `expiredByMs` of a range. */

@@ -126,6 +126,7 @@ function subjectOf(request: Request): Subject | undefined {
       return request.cause === "write" || request.cause === "read-repair" ? ofItems(request.entries) : undefined;
     case "update":
       return ofItems(request.changes);
+    case "conditional-read":
     case "prepare":
       return ofItems(request.rows);
     case "accept":

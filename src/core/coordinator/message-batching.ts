@@ -14,6 +14,7 @@ import type { Cancel, Clock, NodeId } from "../ports.js";
 import { bytesOfRowChange } from "../rpc/codec-fields.js";
 import {
   type Batchable,
+  type ConditionalRow,
   type Entry,
   itemsOf,
   type Reply,
@@ -24,7 +25,7 @@ import {
 } from "../rpc/messages.js";
 import type { Call, CancelRequest } from "../rpc/rpc.js";
 
-type Item = Uint8Array | Entry | RowChange | Span;
+type Item = Uint8Array | Entry | RowChange | Span | ConditionalRow;
 
 function isBatchable(request: Request): request is Batchable {
   return traitsOf(request).items !== undefined;
@@ -47,13 +48,15 @@ function mayShare(a: Batchable, b: Batchable): boolean {
 
 function bytesOfItem(item: Item): number {
   if ("op" in item) return bytesOfRowChange(item);
+  if ("digest" in item) return item.row.length + item.digest.length;
   if ("from" in item) return item.from.length + item.to.length;
   return "row" in item ? item.row.length + item.state.length : item.length;
 }
 
 /** The size of all states in a reply. */
 function stateBytesOf(reply: Reply | undefined): number {
-  const answers = reply?.kind === "read-reply" ? reply.answers : reply?.kind === "range-reply" ? reply.pages : [];
+  const isOfRows = reply?.kind === "read-reply" || reply?.kind === "conditional-read-reply";
+  const answers = isOfRows ? reply.answers : reply?.kind === "range-reply" ? reply.pages : [];
   return answers.reduce((sum, { state }) => sum + (state?.length ?? 0), 0);
 }
 

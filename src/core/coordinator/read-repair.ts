@@ -67,9 +67,13 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
     if (bytes === undefined) return this.lattice.bottom;
     const same = this.decodedStates.find((each) => equalBytes(each.bytes, bytes));
     if (same !== undefined) return same.state;
-    const state = this.lattice.decode(bytes);
+    const state = this.decode(bytes);
     this.decodedStates.push({ bytes, state });
     return state;
+  }
+
+  protected decode(bytes: Uint8Array): State {
+    return this.lattice.decode(bytes);
   }
 
   protected encoded(state: State): Uint8Array {

@@ -10,10 +10,13 @@
 import { assert } from "../../util/assert.js";
 import { DEFAULT_HEDGE } from "../config/cluster.js";
 import type { Level } from "../config/limits.js";
+import { StateInBytes } from "../crdt/partial-decoding.js";
+import type { AnyLattice } from "../crdt/registry.js";
 import type { NodeId } from "../ports.js";
 import { AnswerAges } from "../replica/entry-age.js";
 import { bucketOfRow, keyOfRow, sortOfRow } from "../replica/rows.js";
 import type { Entry, ReadReply, Refused, RowAnswer } from "../rpc/messages.js";
+import { withConditionalReads } from "./conditional-read.js";
 import type { Failed, MergedState, ReadOutcome, ReadRequest, RestartOptions } from "./coordinator.js";
 import {
   type CoordinatorParts,
@@ -32,7 +35,7 @@ import { type Repaired, RepairingRead } from "./read-repair.js";
 export type StateOutcome = (Repaired & MergedState) | Failed;
 
 /** This node's durable state of a row; undefined if it cannot be had at once, or does not count toward a level. */
-export type OwnAnswer = (row: Uint8Array) => RowAnswer | undefined;
+export type OwnAnswer = (row: Uint8Array, mayUseCache: boolean) => RowAnswer | undefined;
 
 /** Reads one key; `done` is called exactly once. With `ownAnswer`, a read that needs only this node ends at once. */
 export function read(
@@ -113,7 +116,7 @@ function readHere(
   if (request.allowance?.isTight === true) return undefined;
   const { self, clock } = parts;
   const askedMs = clock.nowMs();
-  const answer = ownAnswer(row);
+  const answer = ownAnswer(row, request.isInParts === true);
   if (answer === undefined || answer.status === "damaged") return undefined;
   // Several reads may run in this turn, and each must see what those before it hold.
   const noRoom = request.allowance?.take(answer.state?.length ?? 0, "arrived");
@@ -121,7 +124,9 @@ function readHere(
     return { ok: false, failure: failureBeforeSending(noRoom.kind, request.level, noRoom.detail) };
   parts.budget.earn(request.hedge.budgetPercent);
   const lattice = parts.latticeOf(request.bucket);
-  const state = answer.state === undefined ? lattice.bottom : lattice.decode(answer.state);
+  const { state } = request.isInParts
+    ? parts.collections.stateOf(row, lattice, answer.state)
+    : StateInBytes.of(lattice, answer.state);
   return {
     ok: true,
     state,
@@ -133,6 +138,7 @@ function readHere(
 }
 
 export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {
+  declare protected readonly lattice: AnyLattice;
   private readonly answerAges: AnswerAges;
 
   constructor(
@@ -143,7 +149,8 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
     done: (found: StateOutcome) => void,
   ) {
     const lattice = parts.latticeOf(request.bucket);
-    super(parts, request, plan, { kind: "read", rows: [row] }, lattice, done);
+    const reading = request.isInParts === true ? withConditionalReads(parts, row) : parts;
+    super(reading, request, plan, { kind: "read", rows: [row] }, lattice, done);
     this.answerAges = new AnswerAges(parts.entryAges, lattice);
     if (request.known === undefined) return;
     this.answerAges.oldestUs = Math.min(this.answerAges.oldestUs, request.known.readAtUs);
@@ -160,6 +167,11 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
     if (isReadable && !answer.isReady) this.parts.meter.count("murmur_uncounted_answers_total");
     if (!isReadable || !answer.isReady) this.onUncounted(node, reply);
     this.repairBehind();
+  }
+
+  protected override decode(bytes: Uint8Array): unknown {
+    const { parts, request, row, lattice } = this;
+    return request.isInParts ? parts.collections.stateOf(row, lattice, bytes).state : lattice.decode(bytes);
   }
 
   protected received(): number {

@@ -237,7 +237,7 @@ export function withLatencyTracking(
 ): Call {
   const measuredCall: Call = (to, request, timeoutMs, onReply) => {
     // A call to this node itself takes no time, and the time of a write is that of the disk.
-    if (to === self || !isReading(request)) return call(to, request, timeoutMs, onReply);
+    if (to === self || !READS.has(request.kind)) return call(to, request, timeoutMs, onReply);
     const asked = latencies.onAsked(to, clock.nowMs());
     const cancelRequest = call(to, request, timeoutMs, (reply) => {
       if (reply === undefined) latencies.onLost(asked, clock.nowMs());
@@ -253,6 +253,4 @@ export function withLatencyTracking(
   return measuredCall;
 }
 
-function isReading({ kind }: Request): boolean {
-  return kind === "read" || kind === "scan" || kind === "range" || kind === "reverse-range" || kind === "find";
-}
+const READS = new Set<Request["kind"]>(["read", "conditional-read", "scan", "range", "reverse-range", "find"]);

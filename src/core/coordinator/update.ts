@@ -333,9 +333,9 @@ class OtherReplicas {
   }
 
   private merge(bytes: Uint8Array | undefined, isReady: boolean): void {
-    const { lattice } = this.request;
+    const { lattice, row } = this.request;
     if (bytes === undefined) return;
-    const state = lattice.decode(bytes);
+    const { state } = this.parts.collections.stateOf(row, lattice, bytes);
     if (this.answerAges.admits(state, isReady)) this.state = lattice.merge(this.state, state);
   }
 

@@ -97,7 +97,7 @@ export interface LatticeWithIds<State> extends Lattice<State>, Forgetting<State>
 }
 
 export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<State>> {
-  const { isBlind, supersedes, answersTo, viewInParts, entriesSize } = inner;
+  const { isBlind, supersedes, answersTo, viewInParts, entriesSize, collectionBytes } = inner;
   return {
     name: inner.name,
     tag: inner.tag,
@@ -129,6 +129,7 @@ export function withIds<State>(inner: Lattice<State>): LatticeWithIds<WithIds<St
       : { removeObserved: (state, change) => removeObserved(inner, state, change) }),
     ...(viewInParts && { viewInParts: (state, nowMs) => viewInParts(innerOf(state), nowMs) }),
     ...(entriesSize && { entriesSize: (state) => entriesSize(innerOf(state)) }),
+    ...(collectionBytes && { collectionBytes: (bytes) => (mayHaveIds(bytes) ? bytes.length : collectionBytes(bytes)) }),
     ...(isBlind && { isBlind }),
     ...(supersedes && { supersedes: (present, incoming) => supersedes(innerOf(present), innerOf(incoming)) }),
     ...(answersTo && { answersTo: (state, change) => answersTo(innerOf(state), change) }),

@@ -159,6 +159,8 @@ export interface Lattice<State> {
   viewInParts?(state: State, nowMs: number): View;
   /** The size of a collection's entries, as `stateBytesMax` counts it. */
   entriesSize?(state: State): number;
+  /** About how many bytes of an encoded state belong to a collection. It decodes no entry. */
+  collectionBytes?(encoded: Uint8Array): number;
   /** Whether this operation needs no present state, although the lattice as a whole is not `blind`. */
   isBlind?(op: Op): boolean;
   /** Whether `incoming` comes from a blind operation (`isBlind`), and needs a higher stamp to replace `present`. */
@@ -182,4 +184,8 @@ export interface ChangeAnswers {
 }
 
 /** The end of each refusal of a collection that would be too large, and of the warning before it. */
-export const USE_A_ROW = "a larger collection belongs in a bucket of type row, with one cell for each element";
+export function ceilingRemedy(type: string): string {
+  // Redis' clients cannot reach rows.
+  if (type === "redis") return "spread a larger collection over several keys, such as by a hash of each member";
+  return `a larger collection belongs in a bucket with { type: row, cells: ${type} }, with one cell for each element`;
+}

@@ -34,7 +34,7 @@ import {
   replacedContext,
 } from "./dot-store.js";
 import { causalEncoding, entryNameOf } from "./encoding.js";
-import { type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
+import { ceilingRemedy, type GrowthLimits, type Lattice, type View } from "./lattice.js";
 import {
   type Assigned,
   amountsInFields,
@@ -285,7 +285,7 @@ function refusal(
   if (refused !== undefined) return refused;
   const bytes = elsewhereBytes + maps.bytes(mutate(state, change).store);
   if (bytes <= limits.stateBytesMax || bytes <= elsewhereBytes + maps.bytes(state.store)) return undefined;
-  const detail = `the map would have ${bytes} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax): ${USE_A_ROW}`;
+  const detail = `the map would have ${bytes} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax): ${ceilingRemedy("map")}`;
   return { kind: "too-large", detail };
 }
 

@@ -82,6 +82,8 @@ export interface CausalType<Inner extends DotStore> {
 export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, bytesMin: number): Lattice<unknown> {
   const { lattice, stores } = type;
   const packing = packingOf(type, bytesMin);
+  /** A pruned context and the size of a map may take a pass over all entries, so a cached state keeps its view. */
+  const views = new WeakMap<Packed<Inner>, View>();
 
   /** Splits a state into the part that an operation needs and the rest. Entries that `seen` covers may be in neither. */
   function split(packed: Packed<Inner>, concern: Concerns | "removed", seen: Context) {
@@ -95,12 +97,20 @@ export function packedCausal<Inner extends DotStore>(type: CausalType<Inner>, by
   }
 
   function viewInParts(state: MaybePacked<State<Inner>, Entry<Inner>>, nowMs: number): View {
-    const packed = state instanceof PackedState ? state : new PackedState(packing, lattice.encode(state));
+    if (!(state instanceof PackedState)) return newView(new PackedState(packing, lattice.encode(state)), nowMs);
+    const view = views.get(state) ?? newView(state, nowMs);
+    views.set(state, view);
+    return view;
+  }
+
+  function newView(packed: Packed<Inner>, nowMs: number): View {
     const known = contextOf(packed);
     const context = known === WHOLE ? lattice.view(lattice.decode(packed.bytes), nowMs).context : known;
     if (stores.isNone(packed.sample.store)) return { contents: [], context };
     const get = (text: string) => type.get(packed, text);
-    return { contents: [], context, collection: { bytes: packed.bytes.length, size: () => type.count(packed), get } };
+    let count: number | undefined;
+    const size = () => (count ??= type.count(packed));
+    return { contents: [], context, collection: { bytes: packed.bytes.length, size, get } };
   }
 
   return withPartialDecoding<State<Inner>, Entry<Inner>>(

@@ -83,6 +83,7 @@ export function withPartialDecoding<State extends WithContext, Entry extends Nam
       return view === WHOLE ? inner.view(states.wholeOf(state), nowMs) : view;
     },
     entriesSize: (state) => (state instanceof PackedState ? state.size : packing.sizeOf(packing.entriesOf(state))),
+    collectionBytes: (bytes) => (bytes[0] === inner.tag ? bytes.length - new PackedState(packing, bytes).start : 0),
     isDead: (state, nowMs) => inner.isDead(states.sampleOf(state), nowMs),
     ...(inner.deadFromMs && { deadFromMs: (state) => inner.deadFromMs?.(states.sampleOf(state)) ?? 0 }),
     lastStamp: (state) => inner.lastStamp(states.sampleOf(state)),
@@ -146,8 +147,8 @@ function optionalMethods<State extends WithContext, Entry extends Named>(
 
 /** Converts between the two forms of a type's states: decoded whole, and packed. */
 class States<State extends WithContext, Entry extends Named> {
-  /** A state that has to be decoded whole is decoded once for all that is asked of it. */
-  private readonly decoded = new WeakMap<PackedState<State, Entry>, State>();
+  /** The last state that had to be decoded whole. To keep more would multiply the memory of cached states. */
+  private decoded = new WeakMap<PackedState<State, Entry>, State>();
 
   constructor(
     private readonly inner: Lattice<State>,
@@ -161,7 +162,7 @@ class States<State extends WithContext, Entry extends Named> {
   wholeOf(state: MaybePacked<State, Entry>): State {
     if (!(state instanceof PackedState)) return state;
     const whole = this.decoded.get(state) ?? this.inner.decode(state.bytes);
-    this.decoded.set(state, whole);
+    this.decoded = new WeakMap([[state, whole]]);
     return whole;
   }
 

@@ -15,7 +15,14 @@
 import { bytesToMapKey, NO_BYTES } from "../../util/bytes.js";
 import { joinSorted } from "../../util/sorted.js";
 import { contextUpTo, covers, EMPTY_CONTEXT, isEmptyContext, joinContexts, lastStampOf } from "./causal-context.js";
-import { type ChangeAnswers, type Content, type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
+import {
+  type ChangeAnswers,
+  type Content,
+  ceilingRemedy,
+  type GrowthLimits,
+  type Lattice,
+  type View,
+} from "./lattice.js";
 import type { EditRedis, Op, OpRefusal, StampedChange } from "./operation.js";
 import { type AnyEdit, dependsOnValue, resolveEdit, withoutRepeats } from "./redis-dependent-edits.js";
 import {
@@ -395,7 +402,7 @@ export function sizeRefusal(
 ): OpRefusal | undefined {
   // A full key may still get an expiry.
   if (bytes <= stateBytesMax || bytes <= bytesBefore + (isExpire(op) ? 2 * ITEM_BYTES : 0)) return undefined;
-  const detail = `the key would have ${bytes} bytes; at most ${stateBytesMax} are allowed (stateBytesMax): ${USE_A_ROW}`;
+  const detail = `the key would have ${bytes} bytes; at most ${stateBytesMax} are allowed (stateBytesMax): ${ceilingRemedy("redis")}`;
   return { kind: "too-large", detail };
 }
 

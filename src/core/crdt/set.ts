@@ -44,7 +44,7 @@ import {
   writeEachEntry,
   writeItems,
 } from "./encoding.js";
-import { type Content, type GrowthLimits, type Lattice, USE_A_ROW, type View } from "./lattice.js";
+import { type Content, ceilingRemedy, type GrowthLimits, type Lattice, type View } from "./lattice.js";
 import type { EditSet, OpRefusal, StampedChange } from "./operation.js";
 import { type CausalType, type Concerns, HAS_VALUE, packedCausal } from "./packed-causal.js";
 import type { PackedState } from "./packed-state.js";
@@ -126,7 +126,7 @@ export function refusalOfEdit(
   if (more === 0 || bytes + more <= limits.stateBytesMax) return undefined;
   return {
     kind: "too-large",
-    detail: `the set would have ${bytes + more} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax): ${USE_A_ROW}`,
+    detail: `the set would have ${bytes + more} bytes; at most ${limits.stateBytesMax} are allowed (stateBytesMax): ${ceilingRemedy("set")}`,
   };
 }
 

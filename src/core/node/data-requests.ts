@@ -37,6 +37,8 @@ export function answerDataRequest(
   switch (request.kind) {
     case "read":
       return reply({ kind: "read-reply", answers: local.replica.read(request.rows) });
+    case "conditional-read":
+      return reply({ kind: "conditional-read-reply", answers: local.replica.readConditionally(request.rows) });
     case "clock-check":
       return reply({ kind: "clock-check-reply", wereRight: wereClocksRight(coordinators.single, request.sinceUs) });
     case "merge":
@@ -52,8 +54,7 @@ export function answerDataRequest(
     case "sync-span":
     case "sync-recent":
     case "sync-fetch":
-      background.antiEntropy.onRequest(from, request, reply);
-      return;
+      return background.antiEntropy.onRequest(from, request, reply);
     case "scan":
       return reply({ kind: "scan-reply", pages: local.pages.scan(request) });
     case "range":
@@ -99,8 +100,7 @@ export function answerDataRequest(
       agreement.join.onRequest(from, request, reply);
       return;
     case "collect-tombstones":
-      local.tombstones.collect(request.actor, request.rows, reply);
-      return;
+      return local.tombstones.collect(request.actor, request.rows, reply);
     default:
       unreachable(request);
   }

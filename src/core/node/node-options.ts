@@ -7,6 +7,7 @@ import type { ClusterConfig } from "../config/cluster.js";
 import type { PeerSettings } from "../membership/peer-settings.js";
 import type { CommonAbilities } from "../membership/redis-peers.js";
 import type { NodeId } from "../ports.js";
+import type { CacheBounds } from "../replica/collection-cache.js";
 import type { Layout } from "../ring/layout.js";
 import type { Topology } from "../ring/topology.js";
 import type { PeerQuestion } from "./node-api.js";
@@ -26,6 +27,8 @@ export interface NodeOptions {
   readonly common?: CommonAbilities | undefined;
   /** The node runs the cluster log, and has its topology from there. Without a log `Node.follow` hands one over. */
   readonly hasLog?: boolean | undefined;
+  /** Replaces the bounds of the cache of collections, which the small sets of the simulator would never reach. */
+  readonly cacheBounds?: CacheBounds | undefined;
   /** Called within a turn for each new state of the cluster log, before the node obeys it. */
   readonly onState: (record: StateRecord) => void;
   /** Called when the definitions in `peerSettings.own` have changed, so that the peers must be told. */

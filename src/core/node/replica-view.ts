@@ -27,6 +27,7 @@ type ReplicaView = Pick<
   | "haveOwnersChangedSince"
   | "canAgree"
   | "isBeforeAgreement"
+  | "canReadConditionally"
   | "canReadReverse"
   | "canStripRanges"
   | "canMakeFurther"
@@ -49,6 +50,7 @@ export function replicaViewOf(parts: ViewParts): ReplicaView {
     haveOwnersChangedSince: (timeUs) => timeUs < (clock.wallMs() - (clock.nowMs() - ownersChangedMs)) * US_PER_MS,
     canAgree: (node) => peers.can(node, "agreement"),
     isBeforeAgreement: (node) => !peers.hasHad(node, "agreement"),
+    canReadConditionally: (node) => node === self || peers.can(node, "same-state"),
     canReadReverse: (node) => peers.can(node, "reverse-range"),
     canMakeFurther: (node) => peers.can(node, "further-changes"),
     canStripRanges: (node) => peers.can(node, "stripped-ranges"),

@@ -24,6 +24,11 @@ export function usageOf({ local, background, coordinators }: NodeParts, limits: 
     ...hints,
     { name: "damaged rows that wait for repair", amount: rowRepair.pending, most: limits.healRowsPendingMax },
     { name: "recently collected rows", amount: local.collectedRows.count, most: limits.reapRowsMax },
+    {
+      name: "bytes of cached collections",
+      amount: local.collections.usedBytes,
+      most: local.collections.bounds.bytesMax,
+    },
     { name: "bytes of increments", amount: coordinators.increments.pendingBytes, most: limits.incrementBytesMax },
     { name: "bytes that wait for the disk", amount: local.replica.pending, most: commitBytesMax },
   ];

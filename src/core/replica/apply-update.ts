@@ -31,6 +31,7 @@ import {
   TRY_AGAIN_LATER,
   type UpdateResult,
 } from "../rpc/messages.js";
+import type { CollectionCache } from "./collection-cache.js";
 import type { EntryAges } from "./entry-age.js";
 import type { HybridClock } from "./hybrid-clock.js";
 import { LargeKeyWarnings, WARNED_SHARE } from "./large-keys.js";
@@ -48,6 +49,7 @@ export interface UpdateApplierParts {
   readonly isAlive: (node: NodeId) => boolean;
   readonly hybridClock: HybridClock;
   readonly entryAges: EntryAges;
+  readonly collections: Pick<CollectionCache, "stateOf">;
   readonly replica: Pick<Replica, "isOwnAndReady" | "hasRoomFor" | "latestRow" | "commit" | "hasShapeOfBucket">;
   /** Why this node must not stamp now; undefined when it may. */
   readonly stampRefusal: () => string | undefined;
@@ -183,6 +185,8 @@ class RowUpdate {
     const { after, seen } = changed;
     // Not bottom: it contains the stamp of this update.
     const state = after.bytes;
+    // With the new state in the cache, the next read need not fetch it from the other replicas.
+    this.parts.collections.stateOf(request.row, lattice, state);
     this.checkSize(after, state.length);
     const answered = lattice.answersTo?.(base.state.state, change);
     if (answered?.hasLost) this.parts.world.meter.count("murmur_lost_updates_total", { kind: "type" });
@@ -206,7 +210,8 @@ class RowUpdate {
     if (encodedBytes * COUNTED_PER_ENCODED_MAX < WARNED_SHARE * bytesMax) return;
     const { row } = this.request;
     const bytes = this.lattice.entriesSize?.(after.state) ?? 0;
-    this.largeKeys.check({ bucket: bucketOfRow(row), key: keyOfRow(row), bytes, limitName: "stateBytesMax", bytesMax });
+    const [bucket, key] = [bucketOfRow(row), keyOfRow(row)];
+    this.largeKeys.check({ bucket, key, type: this.lattice.name, bytes, limitName: "stateBytesMax", bytesMax });
   }
 
   /** The latest state, or why it cannot be changed. Decodes it again only if the row has changed. */
@@ -218,7 +223,7 @@ class RowUpdate {
     if (stored === undefined) return "damaged";
     if (stored.record === undefined && !request.hasRead) return "absent";
     if (former !== undefined && isSame(former.stored.record, stored.record)) return former;
-    const storedState = StateInBytes.of(this.lattice, stored.state);
+    const storedState = this.parts.collections.stateOf(request.row, this.lattice, stored.state);
     const state = this.withKnown(storedState);
     if (state === undefined) return "malformed";
     const createdAtUs = Math.min(nowUs, request.known?.createdAtUs ?? nowUs);

@@ -5,7 +5,7 @@
 
 import { textOf } from "../../util/bytes.js";
 import { OnceAMinute } from "../../util/once-a-minute.js";
-import { USE_A_ROW } from "../crdt/lattice.js";
+import { ceilingRemedy } from "../crdt/lattice.js";
 import type { World } from "../ports.js";
 import { publicNameOf } from "../ring/generations.js";
 
@@ -23,6 +23,7 @@ export function keyInLog(key: Uint8Array): string {
 export interface LargeKey {
   readonly bucket: string;
   readonly key: Uint8Array;
+  readonly type: string;
   readonly bytes: number;
   readonly limitName: "stateBytesMax" | "valueBytesMax";
   readonly bytesMax: number;
@@ -34,13 +35,13 @@ export class LargeKeyWarnings {
   constructor(private readonly world: Pick<World, "meter" | "log"> & { readonly clock: { nowMs(): number } }) {}
 
   /** Called with the size of a collection that is changed. */
-  check({ bucket: stored, key, bytes, limitName, bytesMax }: LargeKey): void {
+  check({ bucket: stored, key, type, bytes, limitName, bytesMax }: LargeKey): void {
     if (bytes < WARNED_SHARE * bytesMax) return;
     const { meter, log, clock } = this.world;
     meter.count("murmur_large_keys_warned_total");
     if (this.lines.count(clock.nowMs()) === 0) return;
     const bucket = publicNameOf(stored);
     const sentence = `a key of bucket ${bucket} has ${bytes} bytes, and cannot grow beyond ${bytesMax} (${limitName})`;
-    log.warn(`${sentence}: ${USE_A_ROW}`, { bucket, key: keyInLog(key), bytes });
+    log.warn(`${sentence}: ${ceilingRemedy(type)}`, { bucket, key: keyInLog(key), bytes });
   }
 }

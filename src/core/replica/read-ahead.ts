@@ -90,6 +90,7 @@ function readsOf(request: Request, { scanRowsMax, rangeBytesMax }: Limits): read
       return rowsOf(request.entries);
     case "update":
       return rowsOf(request.changes);
+    case "conditional-read":
     case "tombstone-vote":
     case "collect-tombstones":
       return rowsOf(request.rows);

@@ -261,7 +261,7 @@ function beginsWith(record: Uint8Array, digest: Uint8Array): boolean {
 }
 
 /** The digest that the record of a row must have. The result is valid until the next call. */
-function rowDigest(row: Uint8Array, state: Uint8Array): Uint8Array {
+export function rowDigest(row: Uint8Array, state: Uint8Array): Uint8Array {
   hashPairInto(expectedDigest, DIGEST_SEED, row, state);
   return expectedDigest;
 }

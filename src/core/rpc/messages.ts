@@ -93,9 +93,30 @@ const rangePage = checked(
   ({ isReady, state, next }) => !isReady || state !== undefined || next === undefined,
 );
 
+/** Like `rowAnswer`. With the status `same` the replica has the state whose digest it was sent. */
+const conditionalAnswer = checked(
+  struct({ status: oneOf(["found", "absent", "damaged", "same"]), isReady: bool, state: bytesOrNone }),
+  "a state that does not fit its status",
+  ({ status, state }) => (status === "found") === (state !== undefined),
+);
+
 const READ_MESSAGES = {
   read: message({ code: 2, lane: "small", work: "read", reply: "read-reply", items: "rows" }).of({ rows: list(bytes) }),
   "read-reply": message({ code: 3, lane: "small", items: "answers" }).of({ answers: list(rowAnswer) }),
+
+  /** Reads rows of which the sender has a state already; see core/coordinator/conditional-read.ts. */
+  "conditional-read": message({
+    code: 140,
+    lane: "small",
+    work: "read",
+    reply: "conditional-read-reply",
+    items: "rows",
+  }).of({
+    rows: list(struct({ row: bytes, digest })),
+  }),
+  "conditional-read-reply": message({ code: 141, lane: "small", items: "answers" }).of({
+    answers: list(conditionalAnswer),
+  }),
 
   /** Lists the live keys of a bucket, from each position (core/replica/scan.ts) to the end of its partition. */
   scan: message({ code: 12, lane: "bulk", work: "scan", reply: "scan-reply", items: "positions" }).of({
@@ -440,6 +461,8 @@ export type PushPullReply = MessageOf<"push-pull-reply">;
 export type SyncTokens = MessageOf<"sync-tokens">;
 export type SyncTokensReply = MessageOf<"sync-tokens-reply">;
 export type Read = MessageOf<"read">;
+export type ConditionalRow = MessageOf<"conditional-read">["rows"][number];
+export type ConditionalAnswer = TypeOf<typeof conditionalAnswer>;
 export type ReadReply = MessageOf<"read-reply">;
 export type RowAnswer = TypeOf<typeof rowAnswer>;
 export type Scan = MessageOf<"scan">;

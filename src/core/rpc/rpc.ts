@@ -361,6 +361,7 @@ const SMALL_FRAME_BYTES = 512;
 /** The requests that go only to the owners that reads ask (`PHASES` in core/ring/topology.ts). */
 const FOR_READ_OWNERS: ReadonlySet<Request["kind"]> = new Set([
   "read",
+  "conditional-read",
   "scan",
   "range",
   "reverse-range",

@@ -9,7 +9,7 @@
 import type { Level } from "../../core/config/limits.js";
 import { failureBeforeSending } from "../../core/coordinator/coordinator.js";
 import { EMPTY_CONTEXT, highestTimeUs, lastStampOf } from "../../core/crdt/causal-context.js";
-import { bytesOfView, type Content, USE_A_ROW, type View } from "../../core/crdt/lattice.js";
+import { bytesOfView, type Content, ceilingRemedy, type View } from "../../core/crdt/lattice.js";
 import type { Delete, Op, Put } from "../../core/crdt/operation.js";
 import { withRepeats } from "../../core/crdt/redis-dependent-edits.js";
 import { contentOf, stringValue, unlessExpired, VALUE_JSON, type Value } from "../../core/crdt/redis-value.js";
@@ -184,12 +184,13 @@ export class KeyChanges {
     const bytes = op.kind === "put" ? op.value.length : 0;
     const isCollection = value !== undefined && value.type !== "string";
     if (bytes > valueBytesMax) {
-      const remedy = isCollection ? `: ${USE_A_ROW}` : "";
+      const remedy = isCollection ? `: ${ceilingRemedy("redis")}` : "";
       const detail = `the key would have ${bytes} bytes; an agreed one has at most ${valueBytesMax} (valueBytesMax)${remedy}`;
       throw new FailureRefusal(failureBeforeSending("too-large", "QUORUM", detail));
     }
     const { bucket, key } = target;
-    if (isCollection) this.largeKeys.check({ bucket, key, bytes, limitName: "valueBytesMax", bytesMax: valueBytesMax });
+    if (isCollection)
+      this.largeKeys.check({ bucket, key, type: "redis", bytes, limitName: "valueBytesMax", bytesMax: valueBytesMax });
     return op;
   }
 

@@ -148,6 +148,10 @@ const OVERLOAD: Metrics = {
   murmur_session_catch_ups_total: counter("Reads and writes of sessions that had to ask all replicas.", {
     outcome: "found, reset, failed",
   }),
+  murmur_conditional_reads_total: counter(
+    "Responses of replicas to reads of a cached collection whose digest they were sent.",
+    { outcome: "same, changed" },
+  ),
   murmur_reads_cached_total: counter("Reads of hot keys that were answered from the cache."),
 };
 

@@ -2,8 +2,8 @@
  * The checker of ranges. A page must have every cell that its level must meet, in order and within the bounds, unless
  * the cell may have been deleted or expired. A page that ends early says where it ends, and is checked up to there.
  *
- * Which state of a cell a read must meet is decided by the checker of registers (registers.ts) and the model of
- * counters.
+ * Which state of a cell a read must meet is decided by the checker of registers (registers.ts) and the models of
+ * counters and sets.
  */
 
 import type { Hedge } from "../../core/config/cluster.js";
@@ -11,7 +11,7 @@ import type { RangeOutcome, RangeRequest } from "../../core/coordinator/range.js
 import { EMPTY_CONTEXT } from "../../core/crdt/causal-context.js";
 import type { View } from "../../core/crdt/lattice.js";
 import { compareBytes } from "../../util/bytes.js";
-import { isCell, isCounterCell, keyOf, rowBucketOf, rowOfCell, sortOfCell } from "../cells.js";
+import { type CellType, isCell, keyOf, rowBucketOf, rowOfCell, sortOfCell, typeOfCell } from "../cells.js";
 import type { RangeReading, Script } from "../script/script.js";
 import type { SimCluster } from "../sim-cluster.js";
 import { failureText } from "../trace.js";
@@ -51,7 +51,7 @@ export class RowChecker {
   constructor(
     { steps }: Pick<Script, "steps">,
     private readonly checker: Checker,
-    private readonly counters: Model,
+    private readonly models: Readonly<Record<CellType, Model>>,
     private readonly noted: Set<string>,
   ) {
     const requests = steps.flatMap(({ deed }) => ("operation" in deed ? deed.operation : []));
@@ -63,9 +63,10 @@ export class RowChecker {
 
   /** Begins a page. The result is to be called with the answer. `judge`: see `Checker.onRead`. */
   begin(asked: PageAsked): (page: Page, judge: string | undefined) => void {
-    const checks = this.cellsIn(asked).map((cell) =>
-      isCounterCell(cell) ? this.checkCounter(cell, asked) : this.checkRegister(cell, asked),
-    );
+    const checks = this.cellsIn(asked).map((cell) => {
+      const type = typeOfCell(cell);
+      return type === undefined ? this.checkRegister(cell, asked) : this.checkTyped(type, cell, asked);
+    });
     return (page, judge) => this.onPage(asked, checks, page, judge);
   }
 
@@ -114,11 +115,15 @@ export class RowChecker {
     return { sort: sortOfCell(cell), onAnswer };
   }
 
-  /** Begins the check of a cell that is a counter. A missing counter counts as 0. */
-  private checkCounter(cell: number, { name, level, client, datacenter, readRepair }: PageAsked): CellCheck {
+  /** Begins the check of a cell that is a counter or a set. A missing one counts as 0, or as empty. */
+  private checkTyped(
+    type: CellType,
+    cell: number,
+    { name, level, client, datacenter, readRepair }: PageAsked,
+  ): CellCheck {
     const parts = this.checker.owners.partsOf(cell, level, datacenter);
     const operationId = `${name} cell ${cell}`;
-    const onView = this.counters.read(
+    const onView = this.models[type].read(
       { name: operationId, operationId, key: cell, client, parts, firstParts: parts },
       readRepair,
     );

@@ -24,7 +24,7 @@ const EDITS_MAX = 200;
 /** How often a client retries a change with an id while its outcome is unknown. */
 const NAMED_RETRIES = 3;
 const TTL_MS_MAX = 5000;
-const ELEMENTS = ["a", "b", "c", "d", "e", "f"];
+export const ELEMENTS = ["a", "b", "c", "d", "e", "f"];
 /** The first key of each type. Registers begin at 0. */
 export const FIRST_KEY: Readonly<Record<UpdatedType, number>> = { siblings: 1000, counter: 2000, set: 3000, map: 4000 };
 const DRAWN_TOGETHER = ["siblings", "counter", "set"] as const;
@@ -105,6 +105,14 @@ function isNameable({ kind, fields = [] }: UpdateRequest): boolean {
 /** Lets counters coalesce increments, in some runs. */
 export function withCoalescing(random: Random, { steps, shape }: DrawnChanges): DrawnChanges {
   return { steps, shape: { ...shape, coalesceMs: pick(random, [undefined, undefined, 5, 50]) } };
+}
+
+/** In most runs with sets or maps, clients read single elements, and the nodes cache collections of any size. */
+export function withElementReads(random: Random, { steps, shape }: DrawnChanges): DrawnChanges {
+  const hasCollections = steps.some(({ deed }) => "change" in deed && ["set", "map"].includes(deed.change.type));
+  if (!hasCollections || happens(random, 0.3)) return { steps, shape };
+  const cacheBounds = { collectionBytesMin: pick(random, [0, 0, 20]), bytesMax: pick(random, [1500, 1_000_000]) };
+  return { steps, shape: { ...shape, cacheBounds, nodesWithoutDigests: pick(random, [0, 0, 1]) } };
 }
 
 /** Lets some siblings expire, in some runs. */

@@ -8,9 +8,17 @@
 import type { HedgePolicy } from "../../core/config/cluster.js";
 import type { Level, Limits } from "../../core/config/limits.js";
 import { below, between, fraction, happens, pick, type Random } from "../../util/seeded-random.js";
-import { cellOf, counterCellOf, isCell } from "../cells.js";
+import { type CellType, cellOf, isCell, typedCellOf } from "../cells.js";
 import { SimRandom } from "../random.js";
-import { type DrawnChanges, drawChanges, FIRST_KEY, withCoalescing, withExpiry, withIds } from "./draw-changes.js";
+import {
+  type DrawnChanges,
+  drawChanges,
+  FIRST_KEY,
+  withCoalescing,
+  withElementReads,
+  withExpiry,
+  withIds,
+} from "./draw-changes.js";
 import { withAgreedClients, withDrops, withFeeds, withIndex, withSessions } from "./draw-clients.js";
 import {
   DATACENTER_CUT,
@@ -57,7 +65,11 @@ export function drawScript(seed: number, size?: Pick<Shape, "nodes" | "partition
   const changes = drawChanges(random.fork("changes"), shape, operations, durationMs);
   const named = withExpiry(random.fork("expiry"), withIds(random.fork("ids"), changes, usual.swarm));
   const coalesced = withCoalescing(random.fork("coalescing"), named);
-  const updates = withCounterCells(random.fork("counter cells"), coalesced);
+  const counted = withTypedCells(random.fork("counter cells"), "counter", coalesced);
+  const updates = withElementReads(
+    random.fork("element reads"),
+    withTypedCells(random.fork("set cells"), "set", counted),
+  );
   const requests = updates.steps.length === 0 ? withRows(random.fork("rows"), operations) : operations;
   const hasChanges = updates.steps.length > 0;
   const { swarm, faults } = withRottenKeys(random.fork("rotten keys"), usual, shape, durationMs, hasChanges);
@@ -304,10 +316,10 @@ function withNight(random: Random, script: Script): Script {
 const ROWS_CHANCE = 0.3;
 const ROWS = 2;
 const CELLS: readonly number[] = [6, 12, 24];
-/** The chance that counters become cells of a row, in runs with counters. */
-const COUNTER_ROWS_CHANCE = 0.4;
-const COUNTER_CELLS = 12;
-const COUNTER_PAGES: readonly number[] = [1, 3, 8];
+/** The chance that counters or sets become cells of a row, in runs that have them. */
+const TYPED_ROWS_CHANCE = 0.4;
+const TYPED_CELLS = 12;
+const TYPED_PAGES: readonly number[] = [1, 3, 8];
 
 /** In some runs, clients use cells of a few rows in place of other registers, and some of their reads are ranges. */
 function withRows(random: Random, operations: readonly ScriptStep[]): readonly ScriptStep[] {
@@ -330,18 +342,18 @@ function withRows(random: Random, operations: readonly ScriptStep[]): readonly S
   });
 }
 
-/** Counters become cells of one row. They keep their numbers, because some numbers are never deleted. */
-function withCounterCells(random: Random, { steps, shape }: DrawnChanges): DrawnChanges {
-  if (!happens(random, COUNTER_ROWS_CHANCE)) return { steps, shape };
+/** The keys of a type become cells of one row. They keep their numbers, because some numbers are never deleted. */
+function withTypedCells(random: Random, type: CellType, { steps, shape }: DrawnChanges): DrawnChanges {
+  if (!happens(random, TYPED_ROWS_CHANCE)) return { steps, shape };
   const rangeShare = pick(random, [0.4, 0.7]);
   const inRow = (step: ScriptStep): ScriptStep => {
-    if (!("change" in step.deed) || step.deed.change.type !== "counter") return step;
+    if (!("change" in step.deed) || step.deed.change.type !== type) return step;
     const { change } = step.deed;
-    const key = counterCellOf(change.key - FIRST_KEY.counter);
+    const key = typedCellOf(type, change.key - FIRST_KEY[type]);
     if (change.kind !== "read" || !happens(random, rangeShare))
       return { ...step, deed: { change: { ...change, key } } };
     const { type: _, ...request } = change;
-    return { ...step, deed: { range: drawRange(random, { ...request, key }, COUNTER_CELLS, COUNTER_PAGES) } };
+    return { ...step, deed: { range: drawRange(random, { ...request, key }, TYPED_CELLS, TYPED_PAGES) } };
   };
   return { steps: steps.map(inRow), shape };
 }

@@ -5,9 +5,11 @@
  * and made smaller by leaving steps out (shrink.ts). A step that is impossible when its time comes, such as the start
  * of a running node, is skipped: so a script stays valid without some of its steps.
  */
+
 import type { Durability, HedgePolicy, Replication } from "../../core/config/cluster.js";
 import type { Level, Limits } from "../../core/config/limits.js";
 import type { StorageError } from "../../core/ports.js";
+import type { CacheBounds } from "../../core/replica/collection-cache.js";
 import type { CopyKind, Tail } from "../disk.js";
 import type { NetworkConditions } from "../transport.js";
 
@@ -38,6 +40,10 @@ export interface Shape {
   readonly sessionGapMs?: number;
   /** Set if all buckets have feeds, which readers follow (feed-reader.ts). */
   readonly feeds?: FeedReading;
+  /** Set if clients read single elements of sets and maps. */
+  readonly cacheBounds?: CacheBounds;
+  /** How many nodes, the first ones, are of a release without conditional reads. */
+  readonly nodesWithoutDigests?: number;
   readonly datacenters: number;
   /** The minimum delay between two datacenters. */
   readonly distanceMs: number;

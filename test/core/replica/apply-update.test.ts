@@ -1,4 +1,5 @@
 /** Updates at one replica: which ones it refuses, and what happens while it waits for a stamp or the disk. */
+
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
@@ -8,6 +9,7 @@ import { type AnyLattice, latticeNamed } from "../../../src/core/crdt/registry.j
 import type { Stamp } from "../../../src/core/crdt/stamp.js";
 import type { StorageError } from "../../../src/core/ports.js";
 import { UpdateApplier, type UpdateApplierParts } from "../../../src/core/replica/apply-update.js";
+import { CollectionCache } from "../../../src/core/replica/collection-cache.js";
 import { EntryAges } from "../../../src/core/replica/entry-age.js";
 import { encodeRow } from "../../../src/core/replica/rows.js";
 import type { RowChange, Updated, UpdateResult } from "../../../src/core/rpc/messages.js";
@@ -53,6 +55,7 @@ beforeEach(() => {
       observe: () => {},
       tick: (aboveUs: number, onStamp: (stamp: Stamp | undefined) => void) => stamps.push({ aboveUs, onStamp }),
     },
+    collections: new CollectionCache(clock, () => COUNTER),
     entryAges: new EntryAges(clock),
     replica: {
       isOwnAndReady: () => isReady,

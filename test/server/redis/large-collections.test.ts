@@ -1,4 +1,5 @@
 /** Large hashes, sets and sorted sets, which are not decoded whole: their order, their JSON, their limits, and pipelines. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -8,6 +9,7 @@ import { byScore, type Scored } from "../../../src/core/crdt/redis-ranking.js";
 import { type Collection, jsonOf, VALUE_JSON, type Value, valueIn } from "../../../src/core/crdt/redis-value.js";
 import { TimeSlices } from "../../../src/server/edge/queues/time-slices.js";
 import { editedJsonOf, lazyValueIn } from "../../../src/server/redis/json-entries.js";
+import { eventually } from "../../eventually.js";
 import { SEED } from "../../seed.js";
 import { nodeFor } from "./harness.js";
 
@@ -119,7 +121,7 @@ test("work that has used up its time slice goes on in a later turn of the event 
 });
 
 for (const key of ["merged", "x:agreed"]) {
-  test(`the key ${key} answers a pipeline with large replies in order, and names rows at its limit`, async (context) => {
+  test(`the key ${key} answers a pipeline with large replies in order, and names a remedy at its limit`, async (context) => {
     const { open, url } = await nodeFor(context, "limits: { stateBytesMax: 100000, valueBytesMax: 100000 }\n");
     const client = await open();
     const members = (from: number) =>
@@ -135,7 +137,7 @@ for (const key of ["merged", "x:agreed"]) {
     const lengths = replies.map((reply) => (Array.isArray(reply) ? reply.length / 2 : reply));
     assert.deepEqual(lengths, [...reads.map((_, index) => 2001 - index), "5000", 0]);
     await client.expect(
-      [["ZADD", key, ...members(10_000)], /at most 100000 .*: a larger collection belongs in a bucket of type row/],
+      [["ZADD", key, ...members(10_000)], /at most 100000 .*: spread a larger collection over several keys/],
       [`ZREMRANGEBYRANK ${key} 0 -1002`, 1000],
       [`ZRANGE ${key} 0 1`, ["the player 1001", "the player 1002"]],
       [`PERSIST ${key}`, 1],
@@ -144,3 +146,21 @@ for (const key of ["merged", "x:agreed"]) {
     );
   });
 }
+
+test("commands on one entry of a cached collection see each change, and its expiry", async (context) => {
+  const client = await (await nodeFor(context)).open();
+  const pairs = Array.from({ length: 1000 }, (_, index) => [`${index}`, `m${index}`]).flat();
+  await client.expect(
+    [["SADD", "s", ...pairs], 2000],
+    [["HSET", "h", ...pairs], 1000],
+    [["ZADD", "z", ...pairs], 1000],
+  );
+  const read = () => client.pipeline(["SISMEMBER s m7", "SCARD s", "HGET h 7", "ZSCORE z m7", "ZRANK z m7"]);
+  for (let round = 0; round < 3; round++) assert.deepEqual(await read(), [1, 2000, "m7", "7", 7]);
+
+  await client.expect(["SREM s m7", 1], ["HSET h 7 new", 0], ["ZADD z -1 m7", 0]);
+  assert.deepEqual(await read(), [0, 1999, "new", "-1", 0]);
+
+  await client.expect(["PEXPIRE s 200", 1], ["PEXPIRE h 200", 1], ["PEXPIRE z 200", 1]);
+  await eventually(read, (replies) => replies.every((reply) => !reply));
+});

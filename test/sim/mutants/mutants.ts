@@ -4,6 +4,7 @@ import { AGREEMENT_MUTANTS } from "./agreement-mutants.js";
 import { ARCHIVE_MUTANTS } from "./archive-mutants.js";
 import { BACKUP_EXPORT_MUTANTS } from "./backup-export-mutants.js";
 import { CLEAR_MUTANTS } from "./clear-mutants.js";
+import { COLLECTION_MUTANTS } from "./collection-mutants.js";
 import { ASK_MUTANTS, DATACENTER_MUTANTS, READ_MUTANTS, WRITE_MUTANTS } from "./coordinator-mutants.js";
 import { DEAD_VALUE_MUTANTS } from "./dead-value-mutants.js";
 import { DEFINITION_MUTANTS } from "./definition-mutants.js";
@@ -38,6 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...VOTE_MUTANTS,
   ...STAMP_MUTANTS,
   ...READ_MUTANTS,
+  ...COLLECTION_MUTANTS,
   ...RANGE_MUTANTS,
   ...CLEAR_MUTANTS,
   ...WRITE_MUTANTS,
