@@ -218,6 +218,12 @@ export function isInsideBucket(target: string): boolean {
   return end >= 0 && target.lastIndexOf("?", end) < 0;
 }
 
+/** Whether a target has the form that `keyAddress` decodes. */
+export function isKeyTarget(target: string): boolean {
+  const end = target.indexOf("/", BUCKETS_PREFIX.length);
+  return isInsideBucket(target) && (target.startsWith("/keys/", end) || target.startsWith("/keys64/", end));
+}
+
 /** A key as JSON: as text if it is UTF-8, and with its sort key if it is a cell. */
 export function addressJson({ key, sort }: { readonly key: Uint8Array; readonly sort?: Uint8Array | undefined }) {
   const text = textOf(key);

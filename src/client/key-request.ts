@@ -60,9 +60,9 @@ export function sendKeyRequest(shared: ClientParts, request: KeyRequest, bounds:
 }
 
 /** Whether the answer is a result: a value, several, none, or a successful write. */
-function isResult({ status, headers }: HttpAnswer): boolean {
+function isResult({ status, context }: HttpAnswer): boolean {
   const isKnown = status === 200 || status === 204 || status === 300 || status === 304 || status === 404;
-  return isKnown && headers["murmur-context"] !== undefined;
+  return isKnown && context !== undefined;
 }
 
 export function parameter(name: string, value: string | undefined): string {

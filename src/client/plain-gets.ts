@@ -12,8 +12,9 @@ import type { KeyedTarget } from "../util/request-frames.js";
 import { checkedTimeout, checkKey, levelOf } from "./arguments.js";
 import type { Endpoint } from "./connection/endpoint.js";
 import type { HttpOutcome, HttpRequest, Sent } from "./connection/messages.js";
-import { MurmurError } from "./errors.js";
+import { promised } from "./errors.js";
 import { closedDuringCall, type FirstAttempt } from "./operation.js";
+import { checkOptions } from "./option-checks.js";
 import type { Consistency, GetOptions, GetResult } from "./options.js";
 import type { ClientParts } from "./shared.js";
 import { isTraced } from "./tracing/channels.js";
@@ -40,15 +41,19 @@ export class PlainGets {
 
   constructor(private readonly world: ClientParts["world"]) {}
 
-  /** Begins a get, or returns undefined if it needs an operation from the start. That also reports the caller's mistakes. */
+  /** Begins a get, or returns undefined if the get needs an operation from the start. */
   begin(bucket: PlainBucket, key: string, options: GetOptions): Promise<GetResult> | undefined {
-    if (!arePlain(options) || isTraced() || bucket.shared.knownNodes.typeOf(bucket.name) !== "register")
-      return undefined;
+    const isRegister = bucket.shared.knownNodes.typeOf(bucket.name) === "register";
+    if (!isRegister || !arePlain(options) || isTraced()) return undefined;
+
     try {
       return this.send(bucket, key, options);
     } catch (error) {
-      if (!(error instanceof MurmurError)) return Promise.reject(error);
-      return undefined;
+      return promised(() => {
+        // If an option is the cause, the full check has the clearer message.
+        checkOptions("get", options);
+        throw error;
+      });
     }
   }
 
@@ -193,7 +198,7 @@ class PlainGet implements HttpRequest {
   private onOutcome(outcome: HttpOutcome): void {
     if (!this.isOpen) return this.passOn?.(outcome);
     const isOneOrNone = outcome.kind === "answer" && (outcome.status === 200 || outcome.status === 404);
-    if (!isOneOrNone || outcome.headers["murmur-context"] === undefined) return this.handOver(outcome);
+    if (!isOneOrNone || outcome.context === undefined) return this.handOver(outcome);
     // A reset calls a function of the user, which may throw.
     if (outcome.headers["murmur-reset"] !== undefined) return this.handOver(outcome);
     const { endpoint, startedMs, inSession } = this.plan;

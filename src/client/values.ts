@@ -138,8 +138,7 @@ export function encodeOp(op: object): Uint8Array {
   return utf8(jsonOf(op, "edit"));
 }
 
-export function writeResultOf({ headers }: HttpAnswer): WriteResult {
-  const context = headers["murmur-context"] as string;
+export function writeResultOf({ context = "", headers }: HttpAnswer): WriteResult {
   return headers["murmur-reset"] === undefined ? { context } : { context, reset: true };
 }
 
@@ -221,15 +220,13 @@ export function resultOf<Value>(answer: HttpAnswer, node: string): GetResult<Val
 }
 
 function foundIn<Value>(answer: HttpAnswer, node: string): GetResult<Value> {
-  const { status, headers, body } = answer;
-  const context = headers["murmur-context"] as string;
+  const { status, context = "", contentType = BYTES_TYPE, expiresAt, headers, body } = answer;
   const replicas = answer.replicas ?? parseServerTiming(headers["server-timing"] as string | undefined);
-  const expiresAt = headers["murmur-expires"] as string | undefined;
   if (status !== 200 && status !== 204) {
     const several = status === 404 ? [] : siblingsIn<Value>(body, node);
     return { found: status !== 404, ...severalOf(several), context, replicas, ...expiryOf({ expiresAt }) };
   }
-  const contentType = headers["content-type"] ?? BYTES_TYPE;
+
   const value = decodeValue(body, contentType) as Value;
   const result = { found: true, value, values: [value], siblings: [], contentType, context, replicas };
   if (expiresAt !== undefined) Object.assign(result, expiryOf({ expiresAt }));

@@ -69,19 +69,23 @@ export function isDirectAnswer(payload: Uint8Array): boolean {
   return (payload[4] ?? 0) >= DIRECT_BIT >> 8;
 }
 
-/** A direct answer in the form of an ordinary one, but for its replicas. */
-export interface DecodedDirectAnswer {
-  readonly id: number;
+/** What a client needs of the response to a get or a put. An ordinary response has these fields in its headers. */
+export interface KeyResult {
   readonly status: number;
-  readonly headers: Readonly<Record<string, string | undefined>>;
+  /** The version of the topology. It is undefined for a cluster that has never changed. */
+  readonly step: number | undefined;
+  readonly context: string | undefined;
+  readonly contentType: string | undefined;
+  readonly expiresAt: string | undefined;
   readonly body: Uint8Array;
-  readonly replicas: ReplicaTiming[];
+  /** An ordinary response has none. Its header `Server-Timing` is parsed only if the replicas are needed. */
+  readonly replicas: ReplicaTiming[] | undefined;
 }
 
-/** Decodes the direct answers of one connection. Most have the texts of the one before, which are then not decoded again. */
+type DecodedDirectAnswer = KeyResult & { readonly id: number };
+
+/** Decodes the direct responses of one connection. A text that the previous response had too is not decoded again. */
 export class DirectAnswerDecoder {
-  private step = 1;
-  private stepText: string | undefined;
   private readonly nodes: string[] = [];
   private contentType = "";
 
@@ -100,25 +104,20 @@ export class DirectAnswerDecoder {
     const id = reader.u32();
     const status = reader.u16() - DIRECT_BIT;
     const step = reader.u32();
-    // A cluster that has never changed names no step.
-    if (step !== this.step) this.stepText = step === 1 ? undefined : String(step);
-    this.step = step;
     const tokenBytes = reader.u8();
     const tokenAt = payload.length - reader.remaining;
     reader.skip(tokenBytes);
     const context = asBuffer(payload).toString("base64url", tokenAt, tokenAt + tokenBytes);
+
     const replicas: ReplicaTiming[] = [];
     for (let index = 0, count = reader.u16(); index < count; index++) replicas.push(this.readReplica(reader, index));
+
     const hasValue = status === 200;
     const expiresAt = (hasValue && reader.shortText()) || undefined;
     if (hasValue) this.contentType = asciiText(reader, this.contentType);
-    const headers = {
-      "murmur-step": this.stepText,
-      "murmur-context": context,
-      "murmur-expires": expiresAt,
-      "content-type": hasValue ? this.contentType : undefined,
-    };
-    return { id, status, headers, body: hasValue ? reader.rest() : NO_BYTES, replicas };
+    const contentType = hasValue ? this.contentType : undefined;
+    const body = hasValue ? reader.rest() : NO_BYTES;
+    return { id, status, step: step === 1 ? undefined : step, context, contentType, expiresAt, body, replicas };
   }
 
   private readReplica(reader: Reader, index: number): ReplicaTiming {

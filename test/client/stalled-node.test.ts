@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type Endpoint, HEALTH } from "../../src/client/connection/endpoint.js";
 import type { HttpOutcome } from "../../src/client/connection/messages.js";
+import { ordinaryAnswer } from "../../src/client/connection/messages.js";
 import type { Pool } from "../../src/client/connection/pool.js";
 import { Drain } from "../../src/client/drain.js";
 import { CLIENT_LIMITS } from "../../src/client/limits.js";
@@ -20,7 +21,7 @@ const NODES = ["n1", "n2", "n3"];
 const USUAL_MS = 2;
 const SLOW_START_MS = 80;
 const STALL_MS = 150;
-const ANSWER: HttpOutcome = { kind: "answer", status: 200, headers: { "murmur-context": "AQ" }, body: Buffer.alloc(0) };
+const ANSWER: HttpOutcome = ordinaryAnswer(200, { "murmur-context": "AQ" }, Buffer.alloc(0));
 
 /** A plain get becomes an operation only when it is late, and must be hedged as if it had always been one. */
 const WAYS = ["operation", "plain get"] as const;

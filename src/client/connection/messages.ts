@@ -3,7 +3,7 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
-import type { ReplicaTiming } from "../../util/direct-answers.js";
+import type { KeyResult } from "../../util/direct-answers.js";
 import type { KeyedTarget } from "../../util/request-frames.js";
 
 export interface HttpRequest {
@@ -21,13 +21,25 @@ export interface HttpRequest {
   readonly isForFeed?: boolean | undefined;
 }
 
-export interface HttpAnswer {
+export interface HttpAnswer extends KeyResult {
   readonly kind: "answer";
-  readonly status: number;
+  /** A direct response has no headers. */
   readonly headers: IncomingHttpHeaders;
-  readonly body: Uint8Array;
-  /** A direct answer has these in place of the header `Server-Timing`. */
-  readonly replicas?: ReplicaTiming[] | undefined;
+}
+
+/** Decodes a response that has headers, from HTTP or from a frame. */
+export function ordinaryAnswer(status: number, headers: IncomingHttpHeaders, body: Uint8Array): HttpAnswer {
+  const step = headers["murmur-step"] === undefined ? undefined : Number(headers["murmur-step"]);
+  const context = headers["murmur-context"] as string | undefined;
+  const contentType = headers["content-type"];
+  const expiresAt = headers["murmur-expires"] as string | undefined;
+  return { kind: "answer", status, step, context, contentType, expiresAt, body, replicas: undefined, headers };
+}
+
+const NO_HEADERS: IncomingHttpHeaders = {};
+
+export function directAnswer({ status, step, context, contentType, expiresAt, body, replicas }: KeyResult): HttpAnswer {
+  return { kind: "answer", status, step, context, contentType, expiresAt, body, replicas, headers: NO_HEADERS };
 }
 
 /** No answer came. `wasSent` is false if no byte of the request can have reached the node. */

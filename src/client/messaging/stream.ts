@@ -6,6 +6,7 @@ import type { ClientRequest, IncomingMessage } from "node:http";
 import { EventParser } from "../../util/event-parser.js";
 import { type Endpoint, OTHER_CLUSTER } from "../connection/endpoint.js";
 import type { HttpOutcome } from "../connection/messages.js";
+import { ordinaryAnswer } from "../connection/messages.js";
 import { errorOf, type MurmurError } from "../errors.js";
 import { failureOf, failureOfAnswer } from "../retry.js";
 import type { ClientParts } from "../shared.js";
@@ -94,7 +95,7 @@ export class Stream {
     if (status === OTHER_CLUSTER) this.parts.knownNodes.ownCluster.onRefused(this.endpoint);
     if (status !== 200) {
       response.once("data", (body) => {
-        this.endpoint.recordEnding({ kind: "answer", status, headers: response.headers, body });
+        this.endpoint.recordEnding(ordinaryAnswer(status, response.headers, body));
         this.end(errorOf(failureOfAnswer(status, undefined, body, false, url)));
       });
     } else response.setEncoding("utf8").on("data", (text: string) => this.onText(text));

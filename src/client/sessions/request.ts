@@ -101,9 +101,9 @@ function asBegun(shared: ClientParts): ClientParts {
 }
 
 /** A direct answer has no `Murmur-Seen`, and is given only if its context is all that the session has now seen. */
-function seenIn({ headers, replicas }: HttpAnswer): string {
+function seenIn({ headers, context, replicas }: HttpAnswer): string {
   const seen = headers["murmur-seen"] as string | undefined;
-  return seen ?? (replicas ? seenTextOfRegister(String(headers["murmur-context"])) : ALL_OWNERS_TEXT);
+  return seen ?? (replicas ? seenTextOfRegister(String(context)) : ALL_OWNERS_TEXT);
 }
 
 /** Whether a state is known to lack something that the session had seen. */

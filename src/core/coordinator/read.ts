@@ -33,34 +33,46 @@ import { type Repaired, RepairingRead } from "./read-repair.js";
 
 /** The merged state of a key, from the owners that answered. */
 export type StateOutcome = (Repaired & MergedState) | Failed;
+type FoundState = (Repaired & Pick<MergedState, "state">) | Failed;
 
 /** This node's durable state of a row; undefined if it cannot be had at once, or does not count toward a level. */
 export type OwnAnswer = (row: Uint8Array, mayUseCache: boolean) => RowAnswer | undefined;
 
-/** Reads one key; `done` is called exactly once. With `ownAnswer`, a read that needs only this node ends at once. */
-export function read(
-  parts: CoordinatorParts,
-  request: ReadRequest,
-  done: (outcome: ReadOutcome) => void,
-  ownAnswer?: OwnAnswer,
-): void {
+/** Reads one key; `done` is called exactly once. */
+export function read(parts: CoordinatorParts, request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
   if (isAgreed(parts, request.bucket) && parts.agreement.beginsRead(parts, request, done)) return;
-  readState(parts, request, (found) => done(outcomeOf(parts, request, found)), ownAnswer);
+  readState(parts, request, (found) => done(outcomeOf(parts, request, found)));
 }
 
 /**
- * Reads a key at ONE from this node's own replica, without a plan: this node would be the first owner of any. Returns
- * undefined if the read needs `read`. The caller knows that no partition moves.
+ * Reads a key from this node's own replica, with nothing to wait for, to hedge or to repair. The caller knows that one
+ * replica meets the level. Returns undefined if this replica cannot serve the read at once.
  */
-export function readAtOnce(
+export function readOwnReplica(
   parts: CoordinatorParts,
   request: ReadRequest,
   ownAnswer: OwnAnswer,
 ): ReadOutcome | undefined {
-  if (isAgreed(parts, request.bucket) || refusalToBegin(parts, request, parts.refusal()) !== undefined)
-    return undefined;
-  const found = readHere(parts, request, rowOf(parts, request), ownAnswer);
-  return found && outcomeOf(parts, request, found);
+  const { self, clock } = parts;
+  const { bucket, level, allowance, hedge } = request;
+  // While memory is tight, `read` looks up the size of a row before it fetches the row.
+  if (allowance?.isTight || isAgreed(parts, bucket)) return undefined;
+  if (refusalToBegin(parts, request, parts.refusal()) !== undefined) return undefined;
+
+  const askedMs = clock.nowMs();
+  const row = rowOf(parts, request);
+  const answer = ownAnswer(row, request.isInParts === true);
+  if (answer === undefined || answer.status === "damaged") return undefined;
+  const noRoom = allowance?.take(answer.state?.length ?? 0, "arrived");
+  if (noRoom !== undefined) return { ok: false, failure: failureBeforeSending(noRoom.kind, level, noRoom.detail) };
+
+  parts.budget.earn(hedge.budgetPercent);
+  const lattice = parts.latticeOf(bucket);
+  const { state } = request.isInParts
+    ? parts.collections.stateOf(row, lattice, answer.state)
+    : StateInBytes.of(lattice, answer.state);
+  const own = { node: self, askedMs: 0, answeredMs: clock.nowMs() - askedMs, role: "self", state: "same" } as const;
+  return outcomeOf(parts, request, { ok: true, state, replicas: [own], repaired: [] });
 }
 
 /** Whether any one replica meets this level, provided that it is in the coordinator's datacenter. */
@@ -68,7 +80,7 @@ export function isLevelOne(level: Level): boolean {
   return level === "ONE" || level === "LOCAL_ONE";
 }
 
-export function outcomeOf(parts: CoordinatorParts, request: ReadRequest, found: StateOutcome): ReadOutcome {
+export function outcomeOf(parts: CoordinatorParts, request: ReadRequest, found: FoundState): ReadOutcome {
   if (!found.ok) return found;
   const { state, replicas, repaired } = found;
   const lattice = parts.latticeOf(request.bucket);
@@ -80,22 +92,13 @@ export function outcomeOf(parts: CoordinatorParts, request: ReadRequest, found: 
 }
 
 /** Reads the merged state itself, for callers that change it. */
-export function readState(
-  parts: CoordinatorParts,
-  request: ReadRequest,
-  done: (found: StateOutcome) => void,
-  ownAnswer?: OwnAnswer,
-): void {
+export function readState(parts: CoordinatorParts, request: ReadRequest, done: (found: StateOutcome) => void): void {
   const refusal = refusalToBegin(parts, request, parts.refusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
   const { row, owners, otherLayoutOwners } = locate(parts, request, request.lateNode);
   const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? otherLayoutOwners : undefined);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
-  const needsOnlySelf =
-    plan.required === 1 && plan.otherLayoutGroups.length === 0 && plan.groups[0]?.owners[0]?.node === parts.self;
-  const found = ownAnswer !== undefined && needsOnlySelf ? readHere(parts, request, row, ownAnswer) : undefined;
-  if (found === undefined) new ReadPath(parts, request, row, plan, done).begin();
-  else done(found);
+  new ReadPath(parts, request, row, plan, done).begin();
 }
 
 /** Reads a row from all its owners, only to repair those that are behind. */
@@ -103,38 +106,6 @@ export function repairByRead(parts: CoordinatorParts, row: Uint8Array, onDone: (
   const address = { bucket: bucketOfRow(row), key: keyOfRow(row), sort: sortOfRow(row) };
   const deadlineMs = parts.limits.requestDeadlineMs;
   readState(parts, { ...address, level: "ALL", deadlineMs, hedge: DEFAULT_HEDGE, readRepair: true }, onDone);
-}
-
-/** Reads from this node's own replica alone. Such a read has nothing to wait for, to hedge, to tally or to repair. */
-function readHere(
-  parts: CoordinatorParts,
-  request: ReadRequest,
-  row: Uint8Array,
-  ownAnswer: OwnAnswer,
-): StateOutcome | undefined {
-  // The usual path looks up the size of the row before it reads it.
-  if (request.allowance?.isTight === true) return undefined;
-  const { self, clock } = parts;
-  const askedMs = clock.nowMs();
-  const answer = ownAnswer(row, request.isInParts === true);
-  if (answer === undefined || answer.status === "damaged") return undefined;
-  // Several reads may run in this turn, and each must see what those before it hold.
-  const noRoom = request.allowance?.take(answer.state?.length ?? 0, "arrived");
-  if (noRoom !== undefined)
-    return { ok: false, failure: failureBeforeSending(noRoom.kind, request.level, noRoom.detail) };
-  parts.budget.earn(request.hedge.budgetPercent);
-  const lattice = parts.latticeOf(request.bucket);
-  const { state } = request.isInParts
-    ? parts.collections.stateOf(row, lattice, answer.state)
-    : StateInBytes.of(lattice, answer.state);
-  return {
-    ok: true,
-    state,
-    encoded: () => answer.state ?? lattice.encode(state),
-    createdAtUs: parts.entryAges.nowUs(),
-    replicas: [{ node: self, askedMs: 0, answeredMs: clock.nowMs() - askedMs, role: "self", state: "same" }],
-    repaired: [],
-  };
 }
 
 export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {

@@ -35,7 +35,7 @@ import {
   type WriteRequest,
 } from "./coordinator.js";
 import { type Plan, planFor } from "./quorum.js";
-import { type OwnAnswer, outcomeOf, ReadPath, readState, type StateOutcome } from "./read.js";
+import { outcomeOf, ReadPath, readState, type StateOutcome } from "./read.js";
 
 type Run<Request, Outcome> = (request: Request, done: (outcome: Outcome) => void) => void;
 type CaughtUp = StateOutcome & { readonly isReset?: boolean };
@@ -78,7 +78,6 @@ export function writeInSession(
   parts: CoordinatorParts,
   request: WriteRequest,
   seen: Seen,
-  ownAnswer: OwnAnswer,
   write: Run<WriteRequest, WriteOutcome>,
   done: (outcome: WriteOutcome) => void,
 ): void {
@@ -93,7 +92,7 @@ export function writeInSession(
     (isRegister ? highestTimeUs(seen) <= parts.hybridClock.nowMs() * 1000 : isEmptyContext(seen));
   if (needsNoRead) return writeAfter(request, seen);
   const time = new RequestTime(parts.clock, request.deadlineMs);
-  readBeforeWrite(parts, request, seen, ownAnswer, (found) => {
+  readBeforeWrite(parts, request, seen, (found) => {
     if (!found.ok) return done({ ok: false, failure: { ...found.failure, level: request.level } });
     const isKnown = !isRegister && found.state !== parts.latticeOf(request.bucket).bottom;
     const asked = { ...request, deadlineMs: time.remainingMs, follows: isKnown ? found : undefined };
@@ -121,7 +120,6 @@ function readBeforeWrite(
   parts: CoordinatorParts,
   { bucket, key, sort, level: writeLevel, deadlineMs }: WriteRequest,
   seen: Seen,
-  ownAnswer: OwnAnswer,
   done: (found: CaughtUp) => void,
 ): void {
   const level = writeLevel === "LOCAL_ONE" || writeLevel === "LOCAL_QUORUM" ? "LOCAL_ONE" : "ONE";
@@ -132,7 +130,7 @@ function readBeforeWrite(
     if (!found.ok || isInState(parts, bucket, found.state, seen)) done(found);
     else catchUp(parts, { ...request, deadlineMs: time.remainingMs }, seen, done);
   };
-  readState(parts, request, onFound, ownAnswer);
+  readState(parts, request, onFound);
 }
 
 function viewOf(parts: CoordinatorParts, bucket: string, state: unknown): View {

@@ -1,12 +1,12 @@
 /**
- * The way of a client's request through its node: under the stored names of its buckets, in a turn, and counted as
- * running until it has its outcome. `done` comes after the turn that has the outcome.
+ * Takes the requests of clients into the core. Each request gets the stored names of its buckets, begins in a turn,
+ * and counts as running until it has an outcome. `done` is called after the turn that produces the outcome.
  */
 
 import { writeWithTicket } from "../agreement/tickets/write-with-ticket.js";
 import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../coordinator/coordinator.js";
 import { keyNameOf } from "../coordinator/hot-keys.js";
-import { isLevelOne, readAtOnce } from "../coordinator/read.js";
+import { isLevelOne, readOwnReplica } from "../coordinator/read.js";
 import { isFinal, readInSession, writeInSession } from "../coordinator/sessions.js";
 import { write } from "../coordinator/write.js";
 import type { Ring } from "../ring/ring.js";
@@ -29,8 +29,9 @@ export class ClientRequests {
   ) {}
 
   read(request: ReadRequest, done: (outcome: ReadOutcome) => void): void {
-    const outcome = this.readAtOnce(request);
+    const outcome = this.readLocally(request);
     if (outcome !== undefined) return done(outcome);
+
     const { single, coalescedReads, gathered } = this.parts.coordinators;
     const read: Begin<ReadRequest, ReadOutcome> = (begun, answer) => coalescedReads.read(begun, answer);
     const begin = this.prepare(READ, request, (begun, answer) => readInSession(single, begun, answer, read), done);
@@ -38,15 +39,21 @@ export class ClientRequests {
     else this.turn.run(begin);
   }
 
-  /** Most reads at ONE come to an owner, which has nothing to wait for. Returns undefined for any other read. */
-  readAtOnce(request: ReadRequest): ReadOutcome | undefined {
-    const { topology, step } = this.ring;
+  /** Most reads at ONE come to a replica of their key, and end here. Returns undefined for any other read. */
+  private readLocally(request: ReadRequest): ReadOutcome | undefined {
+    const { ring } = this;
     const { single, ownAnswer, hotKeys } = this.parts.coordinators;
-    const { bucket, key, level, checkedAtStep = step } = request;
-    if (!isLevelOne(level) || single.limits.hotKeyCacheMs > 0) return undefined;
-    if (!this.early.isOver || topology.new !== undefined || checkedAtStep !== step) return undefined;
-    const stored = withStoredName(topology.drops, request);
-    const outcome = this.turn.run(() => readAtOnce(single, stored, ownAnswer));
+    const { bucket, key, level, checkedAtStep = ring.step } = request;
+    const isRebalancing = ring.topology.new !== undefined;
+    const hasTopologyChanged = checkedAtStep !== ring.step;
+    const mayBeCached = single.limits.hotKeyCacheMs > 0;
+    if (!this.early.isOver || isRebalancing || hasTopologyChanged || mayBeCached) return undefined;
+
+    const stored = withStoredName(ring.topology.drops, request);
+    const isQuorumOfOne = level === "QUORUM" && ring.ownersOf(ring.placementOf(stored.bucket), 0).length === 1;
+    if (!isLevelOne(level) && !isQuorumOfOne) return undefined;
+
+    const outcome = this.turn.run(() => readOwnReplica(single, stored, ownAnswer));
     if (outcome === undefined || !isFinal(single, stored, outcome)) return undefined;
     hotKeys.record(keyNameOf(bucket, key), "read");
     return outcome;
@@ -55,6 +62,7 @@ export class ClientRequests {
   write(request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
     const { single, increments, hotKeys, gathered } = this.parts.coordinators;
     hotKeys.record(keyNameOf(request.bucket, request.key), "write");
+
     if (request.caller !== undefined) {
       const { tickets } = this.parts.agreement;
       this.serve(WRITE, request, (begun, answer) => writeWithTicket(single, tickets, begun, answer), done);
@@ -72,11 +80,10 @@ export class ClientRequests {
 
   private inSession({ seen }: WriteRequest, begin: BeginWrite): BeginWrite {
     if (seen === undefined) return begin;
-    const { single, ownAnswer } = this.parts.coordinators;
-    return (begun, answer) => writeInSession(single, begun, seen, ownAnswer, begin, answer);
+    return (begun, answer) => writeInSession(this.parts.coordinators.single, begun, seen, begin, answer);
   }
 
-  /** Begins a request now. Gathered requests begin before it, so that writes reach their owners in the order of their calls. */
+  /** Begins a request now, but after the batched requests, so that writes reach their replicas in order. */
   serve<Asked, Outcome>(
     kind: RequestKind<Asked, Outcome>,
     asked: Asked,
@@ -88,13 +95,13 @@ export class ClientRequests {
     this.turn.run(beginOwn);
   }
 
-  /** Begins the gathered requests in a turn of their own, at whose end their messages leave. */
+  /** Begins the batched requests in a turn of their own, at whose end their messages leave. */
   beginGathered(): void {
     const { gathered } = this.parts.coordinators;
     if (!gathered.isEmpty) this.turn.run(() => gathered.beginAll());
   }
 
-  /** Takes a request, and returns the step that begins it in a turn. */
+  /** Counts a request as running, and returns the function that begins the request within a turn. */
   private prepare<Asked, Outcome>(
     kind: RequestKind<Asked, Outcome>,
     asked: Asked,
@@ -105,6 +112,7 @@ export class ClientRequests {
     const { buckets } = this.parts;
     const { drops } = ring.topology;
     const request = drops === undefined ? asked : kind.withStoredNames(drops, asked);
+
     const number = running.begin();
     const answer = (result: Outcome) => {
       const { topology } = ring;
@@ -112,6 +120,7 @@ export class ClientRequests {
       running.end(number);
       turn.answer(() => done(outcome));
     };
+
     return () => {
       if (early.isOver) kind.beginIfCurrent(buckets, request, begin, answer);
       else early.add(kind, request, (begun) => kind.beginIfCurrent(buckets, begun, begin, answer));

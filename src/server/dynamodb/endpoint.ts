@@ -10,9 +10,9 @@ import { watchCaller } from "../edge/caller-watch.js";
 import { catalogOf } from "../edge/table-buckets.js";
 import { TOKEN_PREFIX } from "../edge/tokens.js";
 import { bodyEncodingRefusal, expectedBytes, readBody } from "../http/server/body.js";
-import type { HttpRequest, HttpResponse } from "../http/server/http-call.js";
+import type { HttpRequest } from "../http/server/http-call.js";
 import type { HttpEdge } from "../http/server/http-edge.js";
-import { refuse } from "../http/server/responses.js";
+import type { HttpExchange } from "../http/server/http-exchange.js";
 import type { Survey } from "../survey/survey.js";
 import { LateFile } from "../system/late-file.js";
 import type { Service } from "./service.js";
@@ -48,24 +48,23 @@ export class DynamoEndpoint {
     clearInterval(this.timer);
   }
 
-  serve(request: HttpRequest, response: HttpResponse): void {
-    const { edge } = this;
+  serve(exchange: HttpExchange): void {
+    const { edge, request, response } = exchange;
     const target = targetOf(request, edge.config.isStandIn);
     const ownBytesMax = target.kind === "many" ? BODY_BYTES_MAX : SINGLE_BODY_BYTES_MAX;
     const bytesMax = Math.min(ownBytesMax, edge.limits.bodyBytesPendingMax);
-    const bodyBytes = expectedBytes(request.headers, bytesMax);
-    const refusal = bodyEncodingRefusal(request.headers) ?? edge.enter(bodyBytes);
-    if (refusal !== undefined) return refuse(edge, request, response, refusal);
+    const refusal = bodyEncodingRefusal(request.headers) ?? exchange.reserve(expectedBytes(request.headers, bytesMax));
+    if (refusal !== undefined) return exchange.refuse(refusal);
     const caller =
       target.changes === "tables"
         ? { callerWatch: watchCaller(edge, request), stepWhenRead: edge.node.step }
         : undefined;
     readBody(edge, request, response, { what: "a request", bytesMax }, async (body) => {
-      if (body === undefined) return edge.leave(bodyBytes);
+      if (body === undefined) return exchange.release();
       const service = this.service ?? (await this.load());
-      if (service instanceof Problem) refuse(edge, request, response, service);
+      if (service instanceof Problem) exchange.refuse(service);
       else await service.answer(request, response, target, body, caller);
-      edge.leave(bodyBytes);
+      exchange.release();
     });
   }
 

@@ -111,14 +111,6 @@ export class Access {
     return this.allows(token, needed) ? undefined : this.refuseRole(token, needed);
   }
 
-  /** Whether `refusal` has none. It counts no refusal, so the caller can leave that to `refusal`. */
-  admits(credentials: Credentials, needed: Permission): boolean {
-    const authorization = this.authorizationOf(credentials);
-    if (authorization === undefined) return this.options.allowsAnonymous && !this.refusal(credentials, needed);
-    const token = this.find(authorization);
-    return token !== undefined && !this.hasExpired(token) && this.allows(token, needed);
-  }
-
   /** Why a request that was let in is not served: its token is not for the bucket of one of its items. */
   itemsRefusal(credentials: Credentials, { reads = [], writes = [] }: Items): Problem | undefined {
     if (this.authorizationOf(credentials) === undefined) return undefined;

@@ -65,18 +65,14 @@ export class Admission {
     private readonly readBudget: Paced = { pacedRequests: 0 },
   ) {}
 
-  /** The budget of reads limits the work of the requests that it paces. If they counted here too, they would keep small requests out. */
+  /** Requests that the budget of reads paces do not count here, or they would keep small requests out. */
   private get working(): number {
     return Math.max(0, this.accepted - this.readBudget.pacedRequests);
   }
 
-  hasRoom(work: RequestKind): boolean {
-    return this.working < SHARE[work] * this.pendingMax;
-  }
-
   /** Whether to accept one more request. If so, `leave` must follow when it is finished. */
   enter(work: RequestKind): boolean {
-    const isAdmitted = this.hasRoom(work);
+    const isAdmitted = this.working < SHARE[work] * this.pendingMax;
     if (isAdmitted) this.accepted++;
     else this.hasRefused = true;
     return isAdmitted;
@@ -233,10 +229,10 @@ export class AdmissionControl extends Admission {
   }
 
   /** Ends a request that `enter` has accepted, and that has had its answer. */
-  onServed(): void {
+  readonly onServed = (): void => {
     this.leave();
     this.earnRefusal();
-  }
+  };
 
   close(): void {
     clearInterval(this.timer);

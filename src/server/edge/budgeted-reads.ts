@@ -39,45 +39,29 @@ export class BudgetedReads {
     >,
   ) {}
 
-  readonly read: NodeApi["read"] = (request, done) => {
-    // A small value that is answered at once needs no account.
-    const found = this.budget.isTight ? undefined : this.node.readAtOnce?.(request);
-    if (found !== undefined && (sizeOfRead(found) ?? 0) <= SMALL_BYTES_MAX) done(found);
-    else this.fetch(new KeyPlan(this.node, request, found), done);
-  };
+  readonly read: NodeApi["read"] = (request, done) => this.fetch(new KeyPlan(this.node, request), done);
 
   readonly readTogether: NodeApi["readTogether"] = (request, done) =>
-    this.fetch(
-      this.planOf<typeof request, ReadTogetherOutcome>(request, this.node.readTogether.bind(this.node), sizeOfViews),
-      done,
-    );
+    this.fetch(this.planOf(request, this.node.readTogether, sizeOfViews), done);
 
-  /** A transaction that writes cannot be repeated, and is passed on as it is. */
+  /** A transaction that writes cannot be repeated, so it bypasses the budget. */
   readonly transact: NodeApi["transact"] = (request, done) => {
-    if (request.writes.length > 0) return this.node.transact(request, done);
-    this.fetch(
-      this.planOf(request, this.node.transact.bind(this.node), ({ ok }) => (ok ? 0 : undefined)),
-      done,
-    );
+    if (request.writes.length > 0) this.node.transact(request, done);
+    else this.fetch(this.planOf(request, this.node.transact, sizeWithoutValues), done);
   };
 
-  readonly range: NodeApi["range"] = (request, done) =>
-    this.fetch(
-      this.planOf(request, this.node.range.bind(this.node), (page) => (page.ok ? bytesOf(page.cells) : undefined)),
-      done,
-    );
+  readonly range: NodeApi["range"] = (request, done) => {
+    const plan = this.planOf(request, this.node.range, (page) => (page.ok ? bytesOf(page.cells) : undefined));
+    this.fetch(plan, done);
+  };
 
-  readonly find: NodeApi["find"] = (request, done) =>
-    this.fetchMany(
-      this.planOf(request, this.node.find.bind(this.node), (page) => (page.ok ? bytesOf(page.items) : undefined)),
-      done,
-    );
+  readonly find: NodeApi["find"] = (request, done) => {
+    const plan = this.planOf(request, this.node.find, (page) => (page.ok ? bytesOf(page.items) : undefined));
+    this.fetchMany(plan, done);
+  };
 
   readonly list: NodeApi["list"] = (request, done) =>
-    this.fetchMany(
-      this.planOf(request, this.node.list.bind(this.node), ({ ok }) => (ok ? 0 : undefined)),
-      done,
-    );
+    this.fetchMany(this.planOf(request, this.node.list, sizeWithoutValues), done);
 
   readonly changes: NodeApi["changes"] = (request, done) => {
     let endWait: (() => void) | undefined;
@@ -142,13 +126,13 @@ export class BudgetedReads {
 
   private planOf<Request extends Timed, Outcome>(
     asked: Request,
-    ask: (request: Request, done: (outcome: Outcome) => void) => void,
+    method: (this: NodeApi, request: Request, done: (outcome: Outcome) => void) => void,
     sizeOf: (outcome: NoInfer<Outcome> | Failed) => number | undefined,
   ): FetchPlan<Outcome | Failed> {
     const request = withFields(asked, { checkedAtStep: asked.checkedAtStep ?? this.node.step });
     return {
       waitMs: request.deadlineMs * WAITING_SHARE,
-      run: (allowance, waitedMs, done) => ask(within(request, allowance, waitedMs), done),
+      run: (allowance, waitedMs, done) => method.call(this.node, within(request, allowance, waitedMs), done),
       sizeOf,
       refused: () => noRoom(request.level),
     };
@@ -200,8 +184,6 @@ class KeyPlan implements FetchPlan<ReadOutcome> {
   constructor(
     private readonly node: NodeApi,
     private readonly request: ReadRequest,
-    /** The outcome of the first run, if it is known already. */
-    private found: ReadOutcome | undefined,
   ) {
     this.step = request.checkedAtStep ?? node.step;
   }
@@ -211,10 +193,7 @@ class KeyPlan implements FetchPlan<ReadOutcome> {
   }
 
   run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
-    const { found } = this;
-    this.found = undefined;
-    if (found === undefined) this.node.read(readWithin(this.request, allowance, waitedMs, this.step), done);
-    else done(found);
+    this.node.read(readWithin(this.request, allowance, waitedMs, this.step), done);
   }
 
   sizeOf(outcome: ReadOutcome): number | undefined {
@@ -260,6 +239,10 @@ export function sizeOfRead(outcome: ReadOutcome): number | undefined {
 
 export function sizeOfViews(outcome: ReadTogetherOutcome): number | undefined {
   return outcome.ok ? outcome.views.reduce((sum, view) => sum + bytesOfView(view), 0) : undefined;
+}
+
+function sizeWithoutValues({ ok }: { readonly ok: boolean }): number | undefined {
+  return ok ? 0 : undefined;
 }
 
 function bytesOf(items: readonly { readonly view: View }[]): number {

@@ -1,16 +1,19 @@
 /**
- * The edge: what a request of a client must pass between its protocol and the node. A protocol parses requests and
- * spells answers, and leaves all else to these steps, so that every door has the same rights, limits and counts:
+ * The edge lies between the protocols and the node, and gives all protocols the same rights, limits and metrics.
+ * `get` and `put` take a request for one key through these steps, however the request is encoded:
  *
- *   1. `access`           its token has the roles for its buckets
- *   2. `admission`        the node has time for it
- *   3. `addressRefusal`   its bucket is known, and may have such a key
- *   4. `enter`, `leave`   the node has room for it and its body, for as long as it is under way
- *   5. `reads`, `node`    it reads within the budget of bytes, or writes
- *   6. `record`           its result and its duration are counted; `slowLog` keeps it if it was slow
- *   7. `backPressure`     its answer counts until the client has read it
+ *   1. rights      the token has the role for the bucket
+ *   2. admission   the node has time for the request
+ *   3. decoding    the protocol checks the address, the query and the headers
+ *   4. room        the request and its body fit beside those in progress
+ *   5. the node    a read runs within the budget of bytes, or a write is made
+ *   6. counting    the result and the duration go into the metrics
+ *   7. encoding    the protocol sends the response
  *
- * A step refuses with a `Problem`. An exception on the way goes to `internalErrors`, and fails only its request.
+ * Other requests share steps 1 and 2, which are `admit`. A command of Redis or DynamoDB may touch many keys, so it is
+ * admitted as a whole, and shares steps 5 and 6 for each key: `read` and `write`.
+ *
+ * A step refuses with a `Problem`. An exception goes to `internalErrors`, and fails only one request.
  */
 
 import { performance } from "node:perf_hooks";
@@ -19,16 +22,23 @@ import { badRequest, overloaded, Problem } from "../../api/problem.js";
 import type { ReadinessReport } from "../../api/reports/reports.js";
 import { type BucketConfig, type ClusterConfig, EXACT_BUCKET, REDIS_BUCKET } from "../../core/config/cluster.js";
 import { LEVEL_NAMES, type Level, type Limits } from "../../core/config/limits.js";
-import type { Failed } from "../../core/coordinator/coordinator.js";
+import type {
+  Failed,
+  ReadOutcome,
+  ReadRequest,
+  WriteOutcome,
+  WriteRequest,
+} from "../../core/coordinator/coordinator.js";
 import { hasValue, type View } from "../../core/crdt/lattice.js";
 import type { NodeApi } from "../../core/node/node-api.js";
 import type { Labels, Log, Meter } from "../../core/ports.js";
 import type { Access, Items } from "./access.js";
-import { AdmissionControl } from "./admission.js";
+import { AdmissionControl, afterNextPoll, REFUSALS } from "./admission.js";
 import { BackPressure } from "./back-pressure.js";
 import { BucketMetrics, type Timed } from "./bucket-metrics.js";
 import { BudgetedReads, budgetedMergers, type Mergers } from "./budgeted-reads.js";
 import { StandstillWatch } from "./caller-watch.js";
+import type { Exchange, KeyCodec } from "./exchange.js";
 import { FailureLog } from "./failure-log.js";
 import { InternalErrors } from "./internal-errors.js";
 import { gaugeJobs } from "./job-gauges.js";
@@ -38,7 +48,6 @@ import type { RequestSampler } from "./request-sampler.js";
 import { SiblingWarnings } from "./sibling-warnings.js";
 import { SlowLog } from "./slow-log.js";
 
-/** What an edge is made of. */
 export interface EdgeParts {
   readonly node: NodeApi;
   readonly reports: ReportSource;
@@ -48,7 +57,7 @@ export interface EdgeParts {
   readonly log: Log;
   /** The wall clock for expiry, in milliseconds since 1970. Default: `Date.now`. */
   readonly wallMs?: () => number;
-  /** The step of the cluster's topology. It rises with each change of members, and with each bucket that is made. */
+  /** The version of the cluster's topology, which rises with each change of members and each new bucket. */
   readonly step?: () => number;
   /** Access control. Without it, requests need no token. */
   readonly access?: Access | undefined;
@@ -59,9 +68,10 @@ export interface EdgeParts {
 /** How a request has ended at the node. Only the read of one key has a view that may lack a value. */
 type Outcome = { readonly ok: true; readonly view?: View | undefined } | Failed;
 type Counted = "read" | "write";
+type Caller = Pick<Exchange, "fail">;
 
 export class Edge {
-  /** Once true, every answer closes its connection. */
+  /** Once true, every response closes its connection. */
   draining = false;
   readonly node: NodeApi;
   readonly reports: ReportSource;
@@ -71,7 +81,6 @@ export class Edge {
   readonly log: Log;
   readonly wallMs: () => number;
   readonly step: (() => number) | undefined;
-  /** Access control, or undefined if requests need no token. */
   readonly access: Access | undefined;
   readonly admission: AdmissionControl;
   readonly standstills: StandstillWatch;
@@ -87,6 +96,7 @@ export class Edge {
   readonly samplers = new Set<RequestSampler>();
   private readonly failures: FailureLog;
   private readonly bucketMetrics: BucketMetrics;
+  private readonly writeAtNode: NodeApi["write"] = (request, done) => this.node.write(request, done);
   private requestsPending = 0;
   private bodyBytesPending = 0;
 
@@ -101,6 +111,7 @@ export class Edge {
     this.step = step;
     this.access = access;
     if (access !== undefined) access.tableOf = (bucket) => this.bucket(bucket).dynamodb?.table;
+
     this.backPressure = new BackPressure(meter, limits);
     this.readBudget = new ReadBudget(limits, meter, this.backPressure);
     this.reads = new BudgetedReads(node, this.readBudget, limits);
@@ -112,6 +123,93 @@ export class Edge {
     this.slowLog = new SlowLog({ node, limits, meter, wallMs });
     this.failures = new FailureLog(log);
     this.bucketMetrics = new BucketMetrics(config.buckets, meter);
+  }
+
+  get(exchange: Exchange & KeyCodec): void {
+    this.admit(exchange, () => {
+      const get = exchange.decodeGet();
+      if (get instanceof Problem) return exchange.refuse(get);
+      const noRoom = exchange.reserve();
+      if (noRoom !== undefined) return exchange.refuse(noRoom);
+
+      const respond = (outcome: ReadOutcome) => {
+        exchange.release();
+        exchange.encodeGet(get, outcome);
+      };
+      this.read(get.request, respond, exchange, get.read);
+    });
+  }
+
+  put(exchange: Exchange & KeyCodec): void {
+    this.admit(exchange, () => {
+      const put = exchange.decodePut();
+      if (put instanceof Problem) return exchange.refuse(put);
+      const noRoom = exchange.reserve(exchange.bodyBytes(put.bodyLimit));
+      if (noRoom !== undefined) return exchange.refuse(noRoom);
+
+      exchange.readBody(put.bodyLimit, put.parseBody, (request) => {
+        const respond = (outcome: WriteOutcome) => {
+          exchange.release();
+          exchange.encodePut(request, outcome);
+        };
+        this.write(request, respond, exchange, put.write);
+      });
+    });
+  }
+
+  /** Checks rights and admission. Then it calls `serve` or refuses the request, unless the client has left by then. */
+  admit<Admitted extends Exchange>(exchange: Admitted, serve: (exchange: Admitted) => void): void {
+    const { access, admission } = this;
+    const denied = access && exchange.accessRefusal(access);
+    if (denied !== undefined) return access?.delay(exchange.credentials, denied, () => exchange.refuse(denied));
+
+    const { kind } = exchange;
+    if (kind === undefined) return exchange.guard(serve, exchange);
+    if (!admission.enter(kind)) {
+      exchange.watch();
+      return admission.shed(kind, exchange.refusalHoldMs, (problem) => exchange.refuse(problem));
+    }
+
+    // A long poll mostly waits. If it counted as pending, the node would seem slow, and refuse other requests.
+    const { isLongPoll, socket } = exchange;
+    if (isLongPoll) admission.leave();
+    exchange.watch(isLongPoll ? undefined : admission.onServed);
+    if (isLongPoll || !admission.isCrowded) return exchange.guard(serve, exchange);
+
+    afterNextPoll(() => {
+      const hasClientLeft = socket.destroyed || socket.writableEnded || exchange.isClosed;
+      if (hasClientLeft) return;
+      // The client has given up, or has only ended its side and still reads. A refusal is right in both cases.
+      if (socket.readableEnded) exchange.refuse(REFUSALS[0] as Problem);
+      else exchange.guard(serve, exchange);
+    });
+  }
+
+  /** Reads one key within the budget of bytes, and counts the read. */
+  read(request: ReadRequest, done: (outcome: ReadOutcome) => void, caller: Caller, read = this.reads.read): void {
+    read(request, this.counting("read", request, done, caller));
+  }
+
+  /** Writes one key, and counts the write. */
+  write(request: WriteRequest, done: (outcome: WriteOutcome) => void, caller: Caller, write = this.writeAtNode): void {
+    write(request, this.counting("write", request, done, caller));
+  }
+
+  private counting<Ended extends Outcome>(
+    operation: Counted,
+    { bucket, level }: ReadRequest | WriteRequest,
+    done: (outcome: Ended) => void,
+    caller: Caller,
+  ): (outcome: Ended) => void {
+    const startedMs = performance.now();
+    return (outcome) => {
+      try {
+        this.record(operation, bucket, level, outcome, startedMs);
+        done(outcome);
+      } catch (thrown) {
+        caller.fail(thrown);
+      }
+    };
   }
 
   bucket(name: string): BucketConfig {
@@ -133,29 +231,35 @@ export class Edge {
     return detail === undefined ? undefined : new Problem("unavailable", detail);
   }
 
-  /**
-   * Refuses an unknown bucket as `unknownBucket` does, and a key that is not UTF-8, unless Redis' clients can have
-   * written it there.
-   */
+  /** Refuses an unknown bucket, and a key that is not UTF-8 unless Redis' clients may write to its bucket. */
   addressRefusal({ bucket, isBinary }: Address): Problem | undefined {
     const unknown = this.unknownBucket(bucket);
     if (unknown !== undefined || isBinary !== true) return unknown;
+
     const { type } = this.bucket(bucket);
-    const isNamed =
+    const isNamedForRedis =
       bucket === REDIS_BUCKET ||
       bucket === EXACT_BUCKET ||
       this.config.redis?.rules.some((rule) => rule.bucket === bucket);
-    if (type !== "redis" && !(type === "register" && isNamed)) {
-      return badRequest("the key is not valid UTF-8");
-    }
+    const takesBinaryKeys = type === "redis" || (type === "register" && isNamedForRedis);
+    if (!takesBinaryKeys) return badRequest("the key is not valid UTF-8");
+
     const tooEarly = this.node.redisPeers.keysRefusal();
     return tooEarly === undefined ? undefined : new Problem("unavailable", tooEarly);
   }
 
-  /**
-   * Counts requests that begin, with `bodyBytes` for their bodies. One `leave` with the same figures must follow. If a
-   * limit is reached, it returns a problem instead. It is called before a body is read and before any other work.
-   */
+  /** Runs `work` with room for a body and a number of requests, or returns the refusal. */
+  async withRoom<Result>(work: () => Promise<Result>, bodyBytes = 0, requests = 1): Promise<Result | Problem> {
+    const noRoom = this.enter(bodyBytes, requests);
+    if (noRoom !== undefined) return noRoom;
+    try {
+      return await work();
+    } finally {
+      this.leave(bodyBytes, requests);
+    }
+  }
+
+  /** Takes room, or returns the refusal. `leave` must follow, which `withRoom` and `Exchange.reserve` see to. */
   enter(bodyBytes: number, requests = 1): Problem | undefined {
     if (this.requestsPending - this.readBudget.waitingRequests + requests > this.limits.requestsPendingMax) {
       return overloaded(`${this.requestsPending} requests are under way (requestsPendingMax)`);
@@ -173,10 +277,7 @@ export class Edge {
     this.bodyBytesPending -= bodyBytes;
   }
 
-  /**
-   * The most items of a batch. Each counts as a request, so a batch with more than `requestsPendingMax` could never be
-   * accepted.
-   */
+  /** Each item of a batch counts as a request, so a batch above `requestsPendingMax` could never be accepted. */
   get batchItemsMax(): number {
     return Math.min(this.limits.batchItemsMax, this.limits.requestsPendingMax);
   }
@@ -185,10 +286,10 @@ export class Edge {
     return this.requestsPending;
   }
 
-  /** Records the result and the duration of a read or a write, and returns that duration. */
-  record(operation: Counted, bucket: string, level: Level, outcome: Outcome, startedMs: number): number {
+  /** Records the result and the duration of a read or a write. */
+  record(operation: Counted, bucket: string, level: Level, outcome: Outcome, startedMs: number): void {
     this.count(operation, bucket, level, outcome);
-    return this.time(operation, bucket, startedMs);
+    this.time(operation, bucket, startedMs);
   }
 
   /** Records a transaction, or a read of several keys at one moment. Each key counts with the outcome of all. */
@@ -220,11 +321,9 @@ export class Edge {
     this.failures.add(code);
   }
 
-  /** Records the duration of a request for one bucket, and returns it. */
-  time(operation: Timed, bucket: string, startedMs: number): number {
-    const durationMs = this.timeAll(operation, startedMs);
-    this.bucketMetrics.time(bucket, operation, durationMs);
-    return durationMs;
+  /** Records the duration of a request for one bucket. */
+  time(operation: Timed, bucket: string, startedMs: number): void {
+    this.bucketMetrics.time(bucket, operation, this.timeAll(operation, startedMs));
   }
 
   /** Records the duration of a batch, which counts for the bucket of each of its items. */

@@ -70,14 +70,10 @@ class Batcher<Request, Outcome> {
     private readonly many: (requests: Request[], done: (outcomes: readonly Outcome[]) => void) => void,
   ) {}
 
-  ask(request: Request): Promise<Outcome> {
-    return new Promise((done) => this.add(request, done));
-  }
-
-  add(request: Request, done: (outcome: Outcome) => void): void {
+  readonly add = (request: Request, done: (outcome: Outcome) => void): void => {
     if (this.waiting.length === 0) setImmediate(() => this.release());
     this.waiting.push({ request, done });
-  }
+  };
 
   private release(): void {
     const { waiting } = this;
@@ -195,7 +191,6 @@ export class NodeRequests {
     const { edge } = this;
     const { bucket, key, kind, checkedAtStep } = target;
     const { op, context, condition, stampUs } = change;
-    const startedMs = performance.now();
     const deadlineMs = edge.limits.requestDeadlineMs;
     const request = {
       bucket,
@@ -209,8 +204,8 @@ export class NodeRequests {
       deadlineMs,
       checkedAtStep,
     };
-    const outcome = await (kind === "agreed" || op.kind === "edit-redis" ? this.updates : this.puts).ask(request);
-    edge.record("write", bucket, level, outcome, startedMs);
+    const writer = kind === "agreed" || op.kind === "edit-redis" ? this.updates : this.puts;
+    const outcome = await new Promise<WriteOutcome>((done, fail) => edge.write(request, done, { fail }, writer.add));
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome;
   }

@@ -99,9 +99,10 @@ export class Table {
   sizeOf(key: Uint8Array): number {
     try {
       return this.getSize.get(key) ?? 0;
-    } catch {
+    } catch (error) {
       // The read that follows meets the same damage, and reports it.
-      return 0;
+      if (damageOf(error) instanceof StorageDamage) return 0;
+      throw error;
     }
   }
 

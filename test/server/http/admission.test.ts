@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { describe, test } from "node:test";
 import { Admission, BEAT_MS, PENDING_LEAST, Refusals, type RequestKind } from "../../../src/server/edge/admission.js";
-import { holdMsOf, requestKindOf } from "../../../src/server/http/server/http-admission.js";
+import { holdMsOf, requestKindOf } from "../../../src/server/http/server/http-exchange.js";
 import { eventually } from "../../eventually.js";
 import { startEdge } from "./harness.js";
 

@@ -24,7 +24,20 @@ export interface FramedAnswer {
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly body: Uint8Array;
   /** Only a direct answer has them. */
-  readonly replicas?: ReplicaTiming[];
+  readonly replicas?: ReplicaTiming[] | undefined;
+}
+
+/** Gives a direct response the headers that its fields stand for, so that tests can compare both forms. */
+export function decodeEither(payload: Uint8Array, decoder: DirectAnswerDecoder): FramedAnswer {
+  if (!isDirectAnswer(payload)) return decodeAnswer(payload) as FramedAnswer;
+  const direct = decoder.decode(payload) ?? assert.fail("a malformed direct response");
+  const headers = {
+    "murmur-step": direct.step?.toString(),
+    "murmur-context": direct.context,
+    "murmur-expires": direct.expiresAt,
+    "content-type": direct.contentType,
+  };
+  return { ...direct, headers };
 }
 
 export class Framed {
@@ -43,10 +56,7 @@ export class Framed {
     };
     socket.setNoDelay(true).on("close", wake);
     socket.on("data", (chunk) => {
-      for (const payload of this.parser.push(chunk).payloads)
-        this.answers.push(
-          (isDirectAnswer(payload) ? this.direct.decode(payload) : decodeAnswer(payload)) as FramedAnswer,
-        );
+      for (const payload of this.parser.push(chunk).payloads) this.answers.push(decodeEither(payload, this.direct));
       wake();
     });
   }

@@ -4,6 +4,7 @@
  * Programs expect to read what they have just written, so all reads ask a majority. One that need not be consistent makes
  * do with one replica when there is no majority.
  */
+import { Problem } from "../../../api/problem.js";
 import type {
   ReadTogetherOutcome,
   TransactionWrite,
@@ -66,26 +67,16 @@ export class Cells {
 
   /** Each item of a batch or a transaction counts as a request under way. The first one is counted already. */
   async asRequests<Result>(items: number, work: () => Promise<Result>): Promise<Result> {
-    const further = Math.min(items, this.edge.batchItemsMax) - 1;
-    const problem = this.edge.enter(0, further);
-    if (problem !== undefined) throw throttled(problem.detail);
-    try {
-      return await work();
-    } finally {
-      this.edge.leave(0, further);
-    }
+    const result = await this.edge.withRoom(work, 0, Math.min(items, this.edge.batchItemsMax) - 1);
+    if (result instanceof Problem) throw throttled(result.detail);
+    return result;
   }
 
-  read(cell: Cell, isConsistent: boolean, level: Level = "QUORUM"): Promise<View> {
-    const startedMs = performance.now();
-    return new Promise((resolve, reject) =>
-      this.edge.reads.read(this.readOf(cell, level, this.edge.limits.requestDeadlineMs), (outcome) => {
-        this.edge.record("read", cell.bucket, level, outcome, startedMs);
-        if (outcome.ok) resolve(outcome.view);
-        else if (!isConsistent && level !== "ONE" && lacksMajority(outcome)) resolve(this.read(cell, false, "ONE"));
-        else reject(new NodeFailure(outcome.failure));
-      }),
-    );
+  async read(cell: Cell, isConsistent: boolean, level: Level = "QUORUM"): Promise<View> {
+    const request = this.readOf(cell, level, this.edge.limits.requestDeadlineMs);
+    const outcome = await new Promise<ReadOutcome>((done, fail) => this.edge.read(request, done, { fail }));
+    const triesOneReplica = !isConsistent && level !== "ONE" && lacksMajority(outcome);
+    return triesOneReplica ? this.read(cell, false, "ONE") : viewOf(outcome);
   }
 
   /** Reads cells in a batch. Those that have no room in it fail as too large, but never the first. */
@@ -142,18 +133,12 @@ export class Cells {
     return outcome as Exclude<Page, Failed>;
   }
 
-  write({ bucket, key, sort, op, condition }: TransactionWrite, deadlineMs: number): Promise<void> {
+  async write({ bucket, key, sort, op, condition }: TransactionWrite, deadlineMs: number): Promise<void> {
     this.requireTable(bucket);
-    const startedMs = performance.now();
     const level: Level = "QUORUM";
     const request = { bucket, key, sort, op, context: EMPTY_CONTEXT, condition, takesLatest: true, level, deadlineMs };
-    return new Promise((resolve, reject) =>
-      this.edge.node.write(request, (outcome: WriteOutcome) => {
-        this.edge.record("write", bucket, level, outcome, startedMs);
-        if (outcome.ok) resolve();
-        else reject(new NodeFailure(outcome.failure));
-      }),
-    );
+    const outcome = await new Promise<WriteOutcome>((done, fail) => this.edge.write(request, done, { fail }));
+    if (!outcome.ok) throw new NodeFailure(outcome.failure);
   }
 
   async transact(request: TransactRequest): Promise<void> {

@@ -39,11 +39,9 @@ import { attemptOf, idKeyOf, sentUsOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { changedValue, isPostKind, typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
-import { bodyEncodingRefusal, withBody } from "../server/body.js";
-import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import { bodyEncodingRefusal, withItems } from "../server/body.js";
 import type { HttpEdge } from "../server/http-edge.js";
-import { lostHeadersRefusal } from "../server/lost-headers.js";
-import { guarded, sendProblem, sendText } from "../server/responses.js";
+import { sendProblem, sendText } from "../server/responses.js";
 import { type MergedOutcome, mergeReads } from "../sibling-answers.js";
 import { type ParsedBatch, parseBatch } from "./batch-request.js";
 import { type DataRoute, type HttpCall, jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
@@ -73,7 +71,7 @@ export const RUN_BATCH: DataRoute<true> = {
 };
 
 function begin(call: HttpCall<true>): Problem | undefined {
-  const { edge, request, response } = call;
+  const { edge, request } = call;
   const { headers, url } = request;
   if (url !== BATCH_PATH) return badRequest("a batch takes no query parameters; its options are fields of its body");
   const idKey = idKeyOf(headers);
@@ -88,16 +86,12 @@ function begin(call: HttpCall<true>): Problem | undefined {
   if (sentUs instanceof Problem) return sentUs;
   const ttlFrom = ttlFromOf(headers);
   if (ttlFrom instanceof Problem) return ttlFrom;
-  return withBody(
-    call,
-    { what: "a batch", bytesMax: edge.limits.batchBytesMax },
-    (body) =>
-      enterItems(
-        edge,
-        request,
-        unlessLate(edge, parseBatch(edge, body, { idKey, attempt, ttlFrom, ...options }), sentUs),
-      ),
-    (parsed, bodyBytes) => run(edge, response, parsed, bodyBytes),
+  return withItems(
+    call.exchange,
+    "a batch",
+    (body) => unlessLate(edge, parseBatch(edge, body, { idKey, attempt, ttlFrom, ...options }), sentUs),
+    (batch) => batch.request,
+    (batch) => run(call, batch),
   );
 }
 
@@ -116,31 +110,21 @@ function unlessLate(edge: HttpEdge, parsed: ParsedBatch | Problem, sentUs: numbe
   return parsed;
 }
 
-/** Checks the token's roles, and counts all items as requests under way. Until now the batch has counted as one. */
-function enterItems(edge: HttpEdge, request: HttpRequest, parsed: ParsedBatch | Problem): ParsedBatch | Problem {
-  if (parsed instanceof Problem) return parsed;
-  const items = parsed.request;
-  const refusal = lostHeadersRefusal(request, items.writes) ?? edge.access?.itemsRefusal(request.headers, items);
-  return refusal ?? edge.enter(0, itemsOf(parsed) - 1) ?? parsed;
-}
-
-function run(edge: HttpEdge, response: HttpResponse, batch: ParsedBatch, bodyBytes: number): void {
-  const startedMs = performance.now();
+function run({ exchange, edge, response }: HttpCall<unknown>, batch: ParsedBatch): void {
   edge.slowHttp.describe(response, () => ({
     operation: "batch",
     scope: { keys: [...batch.request.writes, ...batch.request.reads] },
   }));
-  const answer = guarded(edge, response, finish);
+  const answer = exchange.ending(finish);
   edge.reads.batch(
     batch.request,
-    guarded(edge, response, (outcome) => {
+    exchange.guarded((outcome) => {
       warnOfSiblings(edge, batch, outcome);
       if (batch.merge) mergeReads(edge, batch.request.reads, outcome.reads, (reads) => answer({ ...outcome, reads }));
       else answer(outcome);
     }),
   );
-  function finish(outcome: BatchOutcome): void {
-    edge.leave(bodyBytes, itemsOf(batch));
+  function finish(outcome: BatchOutcome, startedMs: number): void {
     record(edge, batch, outcome, startedMs);
     const failures = [...outcome.reads, ...outcome.writes].map((each) => (each.ok ? undefined : each.failure));
     const problem = batch.partial ? undefined : worstProblem(failures, outcome.writes);
@@ -166,11 +150,6 @@ function warnOfSiblings({ siblingWarnings }: HttpEdge, { request }: ParsedBatch,
     const itemOutcome = outcomes[index];
     if (itemOutcome?.ok) siblingWarnings.check(bucket, key, itemOutcome.view);
   }
-}
-
-/** How many requests a batch counts as. An empty one counts too. */
-function itemsOf({ request }: ParsedBatch): number {
-  return Math.max(1, request.reads.length + request.writes.length);
 }
 
 function record(edge: HttpEdge, { request }: ParsedBatch, outcome: BatchOutcome, startedMs: number): void {

@@ -118,10 +118,9 @@ function follow(call: ChangesCall, after: string | undefined): Promise<ChangesOu
 
 async function listingPageOf(call: ChangesCall, listing: Listing): Promise<ChangePageAnswer | Problem> {
   const { edge, bucket, query } = call;
-  const refusal = edge.enter(0);
-  if (refusal !== undefined) return refusal;
   const startedMs = performance.now();
-  const listed = await new ListingPage(edge, bucket, query, listing.after).read().finally(() => edge.leave(0));
+  const listed = await edge.withRoom(() => new ListingPage(edge, bucket, query, listing.after).read());
+  if (listed instanceof Problem) return listed;
   edge.time("list", bucket, startedMs);
   if (!listed.ok) return problemIn(bucket, listed);
   const next = listed.next ? listingCursor(bucket, { ...listing, after: listed.next }) : listing.feedCursor;

@@ -12,9 +12,11 @@ import type { Limits } from "../../../core/config/limits.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
 import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
+import type { HttpExchange } from "../server/http-exchange.js";
 
 /** One request for data, with all that its route needs. */
 export interface HttpCall<Place = Address> {
+  readonly exchange: HttpExchange;
   readonly edge: HttpEdge;
   readonly request: HttpRequest;
   readonly response: HttpResponse;
@@ -22,8 +24,6 @@ export interface HttpCall<Place = Address> {
   readonly address: Place;
   /** The part of the path behind its `?`. */
   readonly queryText: string;
-  /** The step of the topology when the head of the request was checked: see `Checked`. */
-  readonly checkedAtStep: number;
 }
 
 /** The schemas of a body, by its content types. */
@@ -49,8 +49,8 @@ export interface DataRoute<Place = Address> {
   /** The answers by their status, beside those of `problems`. */
   readonly answers: Readonly<Record<number, DataAnswer>>;
   readonly problems: readonly ProblemCode[];
-  /** Begins the request, or returns why it is refused. */
-  begin(call: HttpCall<Place>): Problem | undefined;
+  /** Begins the request, or returns the refusal. `Edge.get` and `Edge.put` serve the routes without this. */
+  begin?(call: HttpCall<Place>): Problem | undefined;
 }
 
 export function jsonAnswer(description: string, schema: ZodType): DataAnswer {

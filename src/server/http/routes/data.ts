@@ -15,9 +15,8 @@ import {
   TRANSACTION_PATH,
 } from "../../../api/address.js";
 import { methodNotAllowed, Problem } from "../../../api/problem.js";
-import type { HttpRequest, HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
-import { refuse } from "../server/responses.js";
+import type { HttpExchange } from "../server/http-exchange.js";
 import { RUN_BATCH } from "./batch.js";
 import { GET_CHANGES } from "./changes.js";
 import type { DataRoute, HttpCall } from "./data-route.js";
@@ -67,16 +66,15 @@ export const DATA_PATHS: readonly DataPath[] = [
 ];
 
 /** Answers a request for data, now or later. Returns false if the request has another path. */
-export function serveData(edge: HttpEdge, request: HttpRequest, response: HttpResponse): boolean {
+export function serveData(exchange: HttpExchange): boolean {
+  const { edge, request, response } = exchange;
   const { path, queryText } = splitTarget(request.url as string);
   for (const each of DATA_PATHS) {
     const address = each.locate(path, edge);
     if (address === undefined) continue;
     const problem =
-      address instanceof Problem
-        ? address
-        : begin(each, { edge, request, response, address, queryText, checkedAtStep: edge.node.step });
-    if (problem !== undefined) refuse(edge, request, response, problem);
+      address instanceof Problem ? address : begin(each, { exchange, edge, request, response, address, queryText });
+    if (problem !== undefined) exchange.refuse(problem);
     return true;
   }
   return false;
@@ -85,7 +83,7 @@ export function serveData(edge: HttpEdge, request: HttpRequest, response: HttpRe
 function begin(path: DataPath, call: HttpCall<unknown>): Problem | undefined {
   const { method } = call.request;
   const served = method === "HEAD" ? "GET" : method;
-  for (const route of path.routes) if (route.method === served) return route.begin(call);
+  for (const route of path.routes) if (route.method === served && route.begin) return route.begin(call);
   return methodNotAllowed(method, methodsOf(path));
 }
 

@@ -18,7 +18,7 @@ import { JSON_TYPE } from "../../../util/json-value.js";
 import { nearestName } from "../../../util/text.js";
 import { answerText } from "../json-values.js";
 import type { HttpEdge } from "../server/http-edge.js";
-import { guarded, sendText } from "../server/responses.js";
+import { sendText } from "../server/responses.js";
 import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonAnswer } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
@@ -35,7 +35,13 @@ export const FIND: DataRoute<IndexAddress> = {
   begin,
 };
 
-function begin({ edge, response, address: { bucket, name }, queryText }: HttpCall<IndexAddress>): Problem | undefined {
+function begin({
+  exchange,
+  edge,
+  response,
+  address: { bucket, name },
+  queryText,
+}: HttpCall<IndexAddress>): Problem | undefined {
   if (!isBucketName(bucket)) return badRequest(BUCKET_NAME_EXPECTED);
   const settings = edge.bucket(bucket);
   const parameters = parseQuery("find", queryText, settings, edge.limits);
@@ -53,28 +59,17 @@ function begin({ edge, response, address: { bucket, name }, queryText }: HttpCal
   const scope = JSON.stringify([bucket, name, index.fields, isReverse, query.equal]);
   const after = parameters.after === undefined ? undefined : placeIn(scope, parameters.after);
   if (after instanceof Problem) return after;
-  const refusal = edge.enter(0);
-  if (refusal !== undefined) return refusal;
-  const startedMs = performance.now();
-  edge.reads.find(
-    { bucket, index: name, query, isReverse, after, itemsMax, level, deadlineMs, hedge },
-    guarded(edge, response, (outcome) => {
-      edge.leave(0);
-      edge.count("read", bucket, level, outcome);
-      edge.recordPage("find", bucket, outcome, startedMs);
-      if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-      const items = outcome.items.map((item) => foundJson(bucket, item, settings.isAgreed));
-      const next = outcome.next === undefined ? null : pageTokenOf(scope, outcome.next);
-      sendText(
-        edge,
-        response,
-        200,
-        JSON_TYPE,
-        answerText({ items, next } satisfies FoundPageAnswer, parameters.values),
-      );
-    }),
-  );
-  return undefined;
+
+  const asked = { bucket, index: name, query, isReverse, after, itemsMax, level, deadlineMs, hedge };
+  return exchange.run(edge.reads.find, asked, (outcome, startedMs) => {
+    edge.count("read", bucket, level, outcome);
+    edge.recordPage("find", bucket, outcome, startedMs);
+    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+    const items = outcome.items.map((item) => foundJson(bucket, item, settings.isAgreed));
+    const next = outcome.next === undefined ? null : pageTokenOf(scope, outcome.next);
+    const page: FoundPageAnswer = { items, next };
+    sendText(edge, response, 200, JSON_TYPE, answerText(page, parameters.values));
+  });
 }
 
 /** The index that is in effect under this name, or why there is none. */

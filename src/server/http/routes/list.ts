@@ -12,7 +12,7 @@ import { orderedToken } from "../../../core/replica/rows.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { tokenOf } from "../../../util/hash.js";
 import { pageToken, positionIn } from "../../../util/page-token.js";
-import { guarded, sendText } from "../server/responses.js";
+import { sendText } from "../server/responses.js";
 import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonAnswer } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
 
@@ -35,29 +35,23 @@ export const LIST_KEYS: DataRoute<string> = {
   begin,
 };
 
-function begin({ edge, response, address: bucket, queryText }: HttpCall<string>): Problem | undefined {
+function begin({ exchange, edge, response, address: bucket, queryText }: HttpCall<string>): Problem | undefined {
   const query = edge.unknownBucket(bucket) ?? parseQuery("list", queryText, edge.bucket(bucket), edge.limits);
   if (query instanceof Problem) return query;
   const after = query.after === undefined ? undefined : readPageToken(bucket, query.after);
   if (query.after !== undefined && after === undefined) {
     return badParameter("after", " takes the next of a page of this bucket, unchanged");
   }
-  const refusal = edge.enter(0);
-  if (refusal !== undefined) return refusal;
-  const startedMs = performance.now();
   const { level, deadlineMs, keysMax, hedge, prefix } = query;
-  edge.reads.list(
-    { bucket, after, prefix, keysMax, level, deadlineMs, hedge },
-    guarded(edge, response, (outcome) => {
-      edge.leave(0);
-      edge.recordPage("list", bucket, outcome, startedMs);
-      if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-      const keys = outcome.keys.filter((key) => isUtf8(key)).map((key) => asBuffer(key).toString());
-      const binary = keys.length === outcome.keys.length ? undefined : outcome.keys.filter((key) => !isUtf8(key));
-      const keys64 = binary?.map((key) => asBuffer(key).toString("base64url"));
-      const next = outcome.next === undefined ? null : pageToken(bucket, outcome.next);
-      sendText(edge, response, 200, "application/json", JSON.stringify({ keys, keys64, next } satisfies KeyPageAnswer));
-    }),
-  );
-  return undefined;
+
+  const asked = { bucket, after, prefix, keysMax, level, deadlineMs, hedge };
+  return exchange.run(edge.reads.list, asked, (outcome, startedMs) => {
+    edge.recordPage("list", bucket, outcome, startedMs);
+    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+    const keys = outcome.keys.filter((key) => isUtf8(key)).map((key) => asBuffer(key).toString());
+    const binary = keys.length === outcome.keys.length ? undefined : outcome.keys.filter((key) => !isUtf8(key));
+    const keys64 = binary?.map((key) => asBuffer(key).toString("base64url"));
+    const next = outcome.next === undefined ? null : pageToken(bucket, outcome.next);
+    sendText(edge, response, 200, "application/json", JSON.stringify({ keys, keys64, next } satisfies KeyPageAnswer));
+  });
 }

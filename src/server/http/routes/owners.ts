@@ -53,26 +53,17 @@ export const OWNER_ROUTES: readonly Route[] = ["", "64"].flatMap((form) => [
       const refusal =
         edge.addressRefusal(address) ??
         (sort && sortRefusal(sort, sortBytesMax(edge.bucket(bucket), edge.limits))) ??
-        cellRefusal("replicas", sort, edge.bucket(bucket)) ??
-        edge.enter(0);
+        cellRefusal("replicas", sort, edge.bucket(bucket));
       if (refusal !== undefined) return refusal;
       const { type, cells } = edge.bucket(bucket);
-      const about = {
-        bucket,
-        key: asBuffer(key).toString(),
-        sort: query.sort,
-        type: cells ?? type,
-      };
-      return new Promise((resolve) =>
+      const about = { bucket, key: asBuffer(key).toString(), sort: query.sort, type: cells ?? type };
+      const readReplicas = (resolve: (report: ReplicasReport | Problem) => void) =>
         edge.reads.ofUnknownSize<ReplicasReport["replicas"]>(
           query.timeout,
           (deadlineMs, done) => edge.reports.replicas({ bucket, key, sort, deadlineMs }, done),
-          (replicas) => {
-            edge.leave(0);
-            resolve(replicas === undefined ? overloaded(NO_ROOM.detail) : { ...about, replicas });
-          },
-        ),
-      );
+          (replicas) => resolve(replicas === undefined ? overloaded(NO_ROOM.detail) : { ...about, replicas }),
+        );
+      return edge.withRoom(() => new Promise(readReplicas));
     },
   }),
 ]);

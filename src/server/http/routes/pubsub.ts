@@ -61,11 +61,9 @@ function changeRoute(method: "PUT" | "DELETE", name: string, summary: string): R
 
 async function publish({ edge, request, response, query: { channel } }: RouteCall<{ channel: string }>) {
   const bytesMax = edge.limits.valueBytesMax;
-  const bodyBytes = expectedBytes(request.headers, bytesMax);
-  const refusal =
-    edge.access?.rolesRefusal(request.headers, [{ role: "write", bucket: scopeOf(channel) }]) ?? edge.enter(bodyBytes);
+  const refusal = edge.access?.rolesRefusal(request.headers, [{ role: "write", bucket: scopeOf(channel) }]);
   if (refusal instanceof Problem) return refusal;
-  return new Promise<z.infer<typeof PUBLISHED> | typeof ANSWERED>((resolve) => {
+  const receiveAndPublish = (resolve: (result: z.infer<typeof PUBLISHED> | typeof ANSWERED) => void) =>
     readBody(edge, request, response, { what: "a message", bytesMax }, (bytes) => {
       if (bytes === undefined) return resolve(ANSWERED);
       edge.node.pubsub.publish([{ channel, bytes }], ({ receivers: [receivers = 0], unreached }) => {
@@ -73,7 +71,7 @@ async function publish({ edge, request, response, query: { channel } }: RouteCal
         resolve({ receivers, unreached: [...unreached], cutOff });
       });
     });
-  }).finally(() => edge.leave(bodyBytes));
+  return edge.withRoom(() => new Promise(receiveAndPublish), expectedBytes(request.headers, bytesMax));
 }
 
 export const PUBSUB_ROUTES: readonly Route[] = [

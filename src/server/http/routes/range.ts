@@ -24,7 +24,7 @@ import { conditionalWriteRefusal } from "../preconditions.js";
 import { hasBody } from "../server/body.js";
 import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
-import { guarded, sendProblem, sendText } from "../server/responses.js";
+import { sendProblem, sendText } from "../server/responses.js";
 import { worstProblem } from "./batch.js";
 import { DATA_PROBLEMS, type DataRoute, type HttpCall, jsonAnswer } from "./data-route.js";
 import { sendFailure } from "./read-key.js";
@@ -52,77 +52,60 @@ const READING_SHARE = 0.5;
  * deletes the rest.
  */
 function deleteRange(call: HttpCall): Problem | undefined {
-  const { edge, response, address, queryText, checkedAtStep } = call;
+  const { exchange, edge, response, address, queryText } = call;
   const bucket = edge.bucket(address.bucket);
   const query = tableWriteRefusal(bucket) ?? parseQuery("range-delete", queryText, bucket, edge.limits);
   if (query instanceof Problem) return query;
-  const refusal = edge.enter(0);
-  if (refusal !== undefined) return refusal;
   if (query.isClear) return clearRange(call, query);
+  const noRoom = exchange.reserve();
+  if (noRoom !== undefined) return noRoom;
+
   const startedMs = performance.now();
+  const checkedAtStep = edge.node.step;
   const { level, hedge } = query;
   const { from, to } = boundsOf(query);
   const cellsMax = Math.min(query.keysMax, edge.batchItemsMax);
   const readLevel = readLevelBefore(level, ownersCount(bucket.replication));
   const page = { ...address, from, to, cellsMax, level: readLevel, hedge, readRepair: true };
-  edge.reads.range(
-    { ...page, deadlineMs: query.deadlineMs * READING_SHARE },
-    guarded(edge, response, (outcome) => {
-      const finish = (problem?: Problem) => {
-        edge.leave(0);
-        edge.time("batch", address.bucket, startedMs);
-        if (problem !== undefined) sendProblem(edge, response, problem);
-      };
-      if (!outcome.ok) {
-        finish();
-        return sendFailure(edge, response, outcome.failure);
-      }
-      // Each delete counts as a request under way. So far, this request counts as one.
-      const others = Math.max(0, outcome.cells.length - 1);
-      const overload = edge.enter(0, others);
-      if (overload !== undefined) return finish(overload);
-      const deadlineMs = timeLeftMs(query.deadlineMs, performance.now() - startedMs);
-      const writes = outcome.cells.map((cell) => ({
-        ...deleteOf(address, cell, { ...query, deadlineMs }),
-        checkedAtStep,
-      }));
-      edge.node.batch(
-        { reads: [], writes },
-        guarded(edge, response, ({ writes: outcomes }) => {
-          edge.leave(0, others);
-          for (const each of outcomes) edge.count("write", address.bucket, level, each);
-          const problem = failureOf(writes, outcomes);
-          finish(problem);
-          if (problem === undefined) answer(edge, response, outcome);
-        }),
-      );
-    }),
-  );
+  const end = exchange.ending((ended: RangeOutcome | Problem) => {
+    edge.time("batch", address.bucket, startedMs);
+    if (ended instanceof Problem) sendProblem(edge, response, ended);
+    else if (ended.ok) answer(edge, response, ended);
+    else sendFailure(edge, response, ended.failure);
+  });
+
+  const deleteCells = exchange.guarded((found: RangeOutcome) => {
+    if (!found.ok) return end(found);
+    // Each delete counts as a request in progress. So far, this request counts as one.
+    const overload = exchange.reserve(0, Math.max(0, found.cells.length - 1));
+    if (overload !== undefined) return end(overload);
+
+    const deadlineMs = timeLeftMs(query.deadlineMs, performance.now() - startedMs);
+    const writes = found.cells.map((cell) => ({ ...deleteOf(address, cell, { ...query, deadlineMs }), checkedAtStep }));
+    edge.node.batch(
+      { reads: [], writes },
+      exchange.guarded(({ writes: outcomes }) => {
+        for (const each of outcomes) edge.count("write", address.bucket, level, each);
+        end(failureOf(writes, outcomes) ?? found);
+      }),
+    );
+  });
+  edge.reads.range({ ...page, deadlineMs: query.deadlineMs * READING_SHARE }, deleteCells);
   return undefined;
 }
 
-/** Clears the whole range in one write. The request has been admitted. */
-function clearRange({ edge, response, address, checkedAtStep }: HttpCall, query: KeyQuery): undefined {
-  const startedMs = performance.now();
+/** Clears the whole range in one write. */
+function clearRange({ exchange, edge, response, address }: HttpCall, query: KeyQuery): Problem | undefined {
   const { level, deadlineMs } = query;
-  edge.node.clear(
-    { ...address, ...boundsOf(query), level, deadlineMs, checkedAtStep },
-    guarded(edge, response, (outcome) => {
-      edge.leave(0);
-      edge.record("write", address.bucket, level, outcome, startedMs);
-      if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-      const headers: string[] = [];
-      addTiming(headers, outcome.replicas);
-      sendText(
-        edge,
-        response,
-        200,
-        JSON_TYPE,
-        JSON.stringify({ cleared: true, next: null } satisfies DeletedAnswer),
-        headers,
-      );
-    }),
-  );
+  const asked = { ...address, ...boundsOf(query), level, deadlineMs, checkedAtStep: edge.node.step };
+  return exchange.run(edge.node.clear.bind(edge.node), asked, (outcome, startedMs) => {
+    edge.record("write", address.bucket, level, outcome, startedMs);
+    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+    const headers: string[] = [];
+    addTiming(headers, outcome.replicas);
+    const body: DeletedAnswer = { cleared: true, next: null };
+    sendText(edge, response, 200, JSON_TYPE, JSON.stringify(body), headers);
+  });
 }
 
 /** The bounds of the cells that `from`, `to` and `prefix` select together. */
@@ -168,34 +151,26 @@ export const GET_CELLS: DataRoute = {
   begin: readRange,
 };
 
-function readRange({ edge, response, address, queryText }: HttpCall): Problem | undefined {
+function readRange({ exchange, edge, response, address, queryText }: HttpCall): Problem | undefined {
   const query = parseQuery("range", queryText, edge.bucket(address.bucket), edge.limits);
   if (query instanceof Problem) return query;
-  const refusal = edge.enter(0);
-  if (refusal !== undefined) return refusal;
-  const startedMs = performance.now();
   const { from, to } = boundsOf(query);
   const { isReverse, isCount, level, deadlineMs, hedge, readRepair } = query;
   const cellsMax = isCount ? edge.limits.rangeItemsMax : query.keysMax;
   const asked = { ...address, from, to, isReverse, isCount, cellsMax, level, deadlineMs, hedge, readRepair };
-  edge.reads.range(
-    asked,
-    guarded(edge, response, (outcome) => {
-      edge.leave(0);
-      edge.record("read", address.bucket, level, outcome, startedMs);
-      if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
-      const next = outcome.next === undefined ? null : asBuffer(outcome.next).toString();
-      const headers: string[] = [];
-      addTiming(headers, outcome.replicas);
-      for (const { view } of outcome.cells) edge.siblingWarnings.check(address.bucket, address.key, view);
-      const settings = edge.bucket(address.bucket);
-      const type = wrappedType(settings);
-      const cells = outcome.cells.map((cell) => cellJson(address, cell, settings.isAgreed));
-      const body: CellPageAnswer = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
-      sendText(edge, response, 200, JSON_TYPE, answerText(body, query.values), headers);
-    }),
-  );
-  return undefined;
+  return exchange.run(edge.reads.range, asked, (outcome, startedMs) => {
+    edge.record("read", address.bucket, level, outcome, startedMs);
+    if (!outcome.ok) return sendFailure(edge, response, outcome.failure);
+    const next = outcome.next === undefined ? null : asBuffer(outcome.next).toString();
+    const headers: string[] = [];
+    addTiming(headers, outcome.replicas);
+    for (const { view } of outcome.cells) edge.siblingWarnings.check(address.bucket, address.key, view);
+    const settings = edge.bucket(address.bucket);
+    const type = wrappedType(settings);
+    const cells = outcome.cells.map((cell) => cellJson(address, cell, settings.isAgreed));
+    const body: CellPageAnswer = isCount ? { cells, count: outcome.count ?? 0, next } : { cells, next, type };
+    sendText(edge, response, 200, JSON_TYPE, answerText(body, query.values), headers);
+  });
 }
 
 /** Refuses headers that are about one cell, and a body: its bounds would be ignored, and too many cells deleted. */

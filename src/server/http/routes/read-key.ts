@@ -1,17 +1,15 @@
 /**
- * GET and HEAD of a key.
+ * GET and HEAD of a key: how the request is decoded, and how its outcome becomes an HTTP response.
  *
  * This is the hot path of the HTTP server: no promise, no URL object, one array of headers.
  */
 
 import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
-import { performance } from "node:perf_hooks";
 import { type Address, addressJson } from "../../../api/address.js";
 import { ENVELOPE, type EnvelopeAnswer, PROBLEM, SIBLINGS } from "../../../api/answers.js";
 import { viewOfPart } from "../../../api/collection-parts.js";
 import { ENVELOPE_TYPE, headerParameter } from "../../../api/headers.js";
-import type { KeyQuery } from "../../../api/parameters.js";
 import { PROBLEM_TYPE, Problem } from "../../../api/problem.js";
 import { contentTypeToSend, expiryText, valueJson } from "../../../api/value-json.js";
 import type { Failure, ReadRequest } from "../../../core/coordinator/coordinator.js";
@@ -19,6 +17,7 @@ import { seenIn } from "../../../core/coordinator/sessions.js";
 import type { ContextKey } from "../../../core/crdt/causal-context.js";
 import { asBuffer } from "../../../util/bytes.js";
 import { JSON_TYPE } from "../../../util/json-value.js";
+import type { DecodedGet } from "../../edge/exchange.js";
 import { problemOf } from "../../edge/failure-problems.js";
 import {
   acceptsEnvelope,
@@ -33,9 +32,10 @@ import { unmetStatus } from "../preconditions.js";
 import { rememberingParser } from "../repeated-query.js";
 import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
-import { guarded, sendProblem, sendTogether } from "../server/responses.js";
-import { type MergedOutcome, mergeSiblings, siblingsBody, siblingsType, type TypedBody } from "../sibling-answers.js";
-import { BYTES_SCHEMA, DATA_PROBLEMS, type DataRoute, type HttpCall, keyAnswer } from "./data-route.js";
+import type { HttpExchange } from "../server/http-exchange.js";
+import { sendProblem, sendTogether } from "../server/responses.js";
+import { type MergedOutcome, siblingsBody, siblingsType, type TypedBody } from "../sibling-answers.js";
+import { BYTES_SCHEMA, DATA_PROBLEMS, type DataRoute, keyAnswer } from "./data-route.js";
 
 export const GET_VALUE: DataRoute = {
   method: "GET",
@@ -66,7 +66,6 @@ export const GET_VALUE: DataRoute = {
     }),
   },
   problems: [...DATA_PROBLEMS, "behind", "precondition-failed", "type-mismatch"],
-  begin: read,
 };
 
 export const HEAD_VALUE: DataRoute = {
@@ -82,19 +81,19 @@ type Found = Extract<MergedOutcome, { ok: true }>;
  * The envelope, for `Accept: application/vnd.murmur+json`: the value as JSON, with the replicas that were asked and
  * what each had. `value` and `contentType` are there only if there is exactly one value.
  */
-function envelope(address: Address, query: KeyQuery, outcome: Found, context: string): string {
+function envelope({ bucket, key, level }: ReadRequest, outcome: Found, context: string): string {
   const { contents } = outcome.view;
   const [single] = contents.length === 1 ? contents : [];
   return JSON.stringify({
-    bucket: address.bucket,
-    ...addressJson(address),
+    bucket,
+    ...addressJson({ key }),
     found: contents.length > 0,
     ...(single === undefined ? {} : valueJson(single)),
     siblings: contents.length > 1 ? contents.map(valueJson) : [],
     ...(outcome.isMerged ? { merged: true } : {}),
     context,
     ...(outcome.isReset ? { reset: true } : {}),
-    level: query.level,
+    level,
     replicas: outcome.replicas.map((asked) => ({
       node: asked.node,
       ms: tookMs(asked) ?? null,
@@ -109,47 +108,31 @@ function envelope(address: Address, query: KeyQuery, outcome: Found, context: st
   } satisfies EnvelopeAnswer);
 }
 
-export const parseReadQuery = rememberingParser("read");
-
-function read(call: HttpCall): Problem | undefined {
-  const { edge, response, address, queryText } = call;
-  const query = parseReadQuery(queryText, edge.bucket(address.bucket), edge.limits);
-  if (query instanceof Problem) return query;
-  const refusal = edge.enter(0);
-  if (refusal !== undefined) return refusal;
-  const startedMs = performance.now();
-  const finish = guarded(edge, response, (outcome: MergedOutcome) => {
-    edge.leave(0);
-    edge.record("read", address.bucket, query.level, outcome, startedMs);
-    answerRead(call, query, outcome);
-  });
-  edge.reads.read(
-    readRequestOf(address, query, call.request.headers, call.checkedAtStep),
-    guarded(edge, response, (outcome) => {
-      if (outcome.ok) edge.siblingWarnings.check(address.bucket, address.key, outcome.view);
-      if (query.merge) mergeSiblings(edge.mergers, address, outcome, finish);
-      else finish(outcome);
-    }),
-  );
-  return undefined;
+/** The head of a request for one key. A keyed frame has these fields, and a path is decoded into them. */
+export interface KeyHead extends Address {
+  readonly method: string;
+  readonly queryText: string;
+  readonly headers: IncomingHttpHeaders;
 }
 
-export function readRequestOf(
-  { bucket, key }: Address,
-  { level, deadlineMs, hedge, readRepair, sort, part, seen }: KeyQuery,
-  headers: IncomingHttpHeaders,
-  checkedAtStep: number,
-): ReadRequest {
+const parseReadQuery = rememberingParser("read");
+
+export function decodeGet(edge: HttpEdge, { bucket, key, queryText, headers }: KeyHead): DecodedGet | Problem {
+  const query = parseReadQuery(queryText, edge.bucket(bucket), edge.limits);
+  if (query instanceof Problem) return query;
+
+  const { level, deadlineMs, hedge, readRepair, sort, part, seen } = query;
   const isInParts = part === undefined ? undefined : true;
   const lateNode = headers["murmur-late"] as string | undefined;
-  return { bucket, key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode, seen, checkedAtStep };
+  const request = { bucket, key, sort, level, deadlineMs, hedge, readRepair, isInParts, lateNode, seen };
+  return { request, query, read: undefined };
 }
 
-export function answerRead(call: HttpCall, query: KeyQuery, outcome: MergedOutcome): void {
-  const { part } = query;
-  if (!outcome.ok) return sendFailure(call.edge, call.response, outcome.failure);
-  const more = sessionHeaders(query.seen && seenIn(outcome.view), outcome.isReset);
-  answer(call, query, part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, part) }, more);
+export function answerRead(exchange: HttpExchange, { request, query }: DecodedGet, outcome: MergedOutcome): void {
+  if (!outcome.ok) return sendFailure(exchange.edge, exchange.response, outcome.failure);
+
+  const found = query.part === undefined ? outcome : { ...outcome, view: viewOfPart(outcome.view, query.part) };
+  answer(exchange, request, found, sessionHeaders(query.seen && seenIn(outcome.view), outcome.isReset));
 }
 
 /**
@@ -169,25 +152,19 @@ export function sendFailure(
   sendProblem(edge, response, problemOf(failure, [...headers, ...more]));
 }
 
-function answer(
-  { edge, request, response, address }: HttpCall,
-  query: KeyQuery,
-  outcome: Found,
-  more: readonly string[],
-): void {
+function answer(exchange: HttpExchange, read: ReadRequest, outcome: Found, more: readonly string[]): void {
+  const { edge, request, response } = exchange;
   const { contents, context } = outcome.view;
   const [content] = contents;
   const { accept } = request.headers;
   const isEnvelope = acceptsEnvelope(accept);
-  const owner = { bucket: address.bucket, key: address.key, sort: query.sort };
-  const {
-    context: text,
-    etag,
-    list,
-  } = keyHeaders(owner, context, outcome.replicas, formOf(outcome, accept), edge.bucket(address.bucket).isAgreed);
+
+  const { isAgreed } = edge.bucket(read.bucket);
+  const { context: text, etag, list } = keyHeaders(read, context, outcome.replicas, formOf(outcome, accept), isAgreed);
   list.push("Vary", "Accept", ...more);
   const expiresAt = expiryText(contents);
   if (expiresAt !== undefined) list.push("Murmur-Expires", expiresAt);
+
   // Preconditions apply only to what would be answered by 200 (RFC 9110, 13.2.1).
   const unmet = contents.length === 1 ? unmetStatus(request.headers, etag) : undefined;
   if (unmet === 304) {
@@ -195,16 +172,16 @@ function answer(
   } else if (unmet === 412) {
     sendProblem(edge, response, new Problem("precondition-failed", "If-Match does not name the present ETag", list));
   } else if (isEnvelope) {
-    const body = envelope(address, query, outcome, text);
+    const body = envelope(read, outcome, text);
     list.push(...REVALIDATE, "Content-Type", ENVELOPE_TYPE, "Content-Length", String(Buffer.byteLength(body)));
     sendTogether(edge, response, STATUS_OF[Math.min(contents.length, 2)] as number, list, body);
   } else if (contents.length > 1) {
-    sendStored(edge, response, 300, list, siblingsBody(contents, text, etag, accept));
+    sendStored(exchange, 300, list, siblingsBody(contents, text, etag, accept));
   } else if (content === undefined) {
     sendProblem(edge, response, new Problem("not-found", "this key has no value", list));
   } else {
     const contentType = contentTypeToSend(content.contentType);
-    sendStored(edge, response, 200, list, { contentType, body: asBuffer(content.value) });
+    sendStored(exchange, 200, list, { contentType, body: asBuffer(content.value) });
   }
 }
 
@@ -223,13 +200,7 @@ function formOf({ view: { contents }, isMerged }: Found, accept: string | undefi
 /** The status for no value, one value, and several. */
 const STATUS_OF = [404, 200, 300];
 
-function sendStored(
-  edge: HttpEdge,
-  response: HttpResponse,
-  status: number,
-  headers: string[],
-  stored: TypedBody,
-): void {
+function sendStored({ edge, response }: HttpExchange, status: number, headers: string[], stored: TypedBody): void {
   const { contentType, body } = stored;
   headers.push(...REVALIDATE, ...ISOLATE, "Content-Type", contentType, "Content-Length", String(body.length));
   if (isActiveContent(contentType)) headers.push("Content-Disposition", "attachment");

@@ -15,7 +15,6 @@ import { badRequest, limitProblem, PROBLEM_TYPE, Problem } from "../../../api/pr
 import { contextText, storedJson } from "../../../api/value-json.js";
 import type {
   FailedItem,
-  ReadTogetherOutcome,
   TransactionKey,
   TransactOutcome,
 } from "../../../core/agreement/transactions/transaction-api.js";
@@ -31,11 +30,10 @@ import { attemptOf, idKeyOf } from "../headers.js";
 import { answerText } from "../json-values.js";
 import { typeRefusal } from "../operations.js";
 import { conditionalWriteRefusal } from "../preconditions.js";
-import { bodyEncodingRefusal, withBody } from "../server/body.js";
-import type { HttpRequest, HttpResponse } from "../server/http-call.js";
+import { bodyEncodingRefusal, withItems } from "../server/body.js";
+import type { HttpResponse } from "../server/http-call.js";
 import type { HttpEdge } from "../server/http-edge.js";
-import { lostHeadersRefusal } from "../server/lost-headers.js";
-import { guarded, sendProblem, sendText } from "../server/responses.js";
+import { sendProblem, sendText } from "../server/responses.js";
 import { callerOf, turnHeader } from "../turn-headers.js";
 import { type DataRoute, type HttpCall, jsonAnswer, WRITE_PROBLEMS } from "./data-route.js";
 import { type ParsedTransaction, parseTransaction } from "./transaction-request.js";
@@ -71,7 +69,7 @@ export const TRANSACT: DataRoute<true> = {
 };
 
 function begin(call: HttpCall<true>): Problem | undefined {
-  const { edge, request, response } = call;
+  const { edge, request } = call;
   const { headers, url } = request;
   if (url !== TRANSACTION_PATH)
     return badRequest("a transaction takes no query parameters; its options are fields of its body");
@@ -86,11 +84,12 @@ function begin(call: HttpCall<true>): Problem | undefined {
   const beganMs = attempt && Math.floor(attempt.begunUs / US_PER_MS);
   return (
     headerRefusal(headers) ??
-    withBody(
-      call,
-      { what: "a transaction", bytesMax: edge.limits.batchBytesMax },
-      (body) => enterItems(edge, request, parseTransaction(edge, body, idKey, ttlFrom)),
-      (parsed, bodyBytes) => run(edge, response, withFields(parsed, { beganMs, caller }), bodyBytes),
+    withItems(
+      call.exchange,
+      "a transaction",
+      (body) => parseTransaction(edge, body, idKey, ttlFrom),
+      usesOf,
+      (parsed) => run(call, withFields(parsed, { beganMs, caller })),
     )
   );
 }
@@ -102,50 +101,29 @@ function headerRefusal(headers: IncomingHttpHeaders): Problem | undefined {
   return bodyEncodingRefusal(headers) ?? typeRefusal(headers, "a transaction");
 }
 
-/** Checks the token's roles, and counts all items as requests under way. Until now the transaction has counted as one. */
-function enterItems(
-  edge: HttpEdge,
-  request: HttpRequest,
-  parsed: ParsedTransaction | Problem,
-): ParsedTransaction | Problem {
-  if (parsed instanceof Problem) return parsed;
-  const refusal =
-    lostHeadersRefusal(request, parsed.writes) ?? edge.access?.itemsRefusal(request.headers, usesOf(parsed));
-  return refusal ?? edge.enter(0, requestsOf(parsed) - 1) ?? parsed;
-}
-
 /** A check tells something about its key, so it counts as a read. */
 function usesOf({ reads, checks, writes }: ParsedTransaction): Items {
   return { reads: [...reads, ...checks], writes };
 }
 
-function requestsOf({ reads, checks, writes }: ParsedTransaction): number {
-  return Math.max(1, reads.length + checks.length + writes.length);
-}
-
-function run(edge: HttpEdge, response: HttpResponse, transaction: ParsedTransaction, bodyBytes: number): void {
+function run({ exchange, edge, response }: HttpCall<unknown>, transaction: ParsedTransaction): void {
   const { reads, writes, deadlineMs } = transaction;
-  const startedMs = performance.now();
   edge.slowHttp.describe(response, () => ({
     operation: "transaction",
     scope: { keys: [...writes, ...reads, ...transaction.checks] },
   }));
-  const end = (outcome: ReadTogetherOutcome | TransactOutcome): void => {
-    edge.leave(bodyBytes, requestsOf(transaction));
-    edge.recordTogether(usesOf(transaction), outcome, startedMs);
-  };
   if (reads.length > 0) {
     return edge.reads.readTogether(
       { keys: reads, deadlineMs },
-      guarded(edge, response, (outcome) => {
-        end(outcome);
+      exchange.ending((outcome, startedMs) => {
+        edge.recordTogether(usesOf(transaction), outcome, startedMs);
         if (outcome.ok) sendValues(edge, response, transaction, outcome.views);
         else sendProblem(edge, response, problemOf(outcome.failure, []));
       }),
     );
   }
-  const answer = guarded(edge, response, (outcome: TransactOutcome) => {
-    end(outcome);
+  const answer = exchange.ending((outcome: TransactOutcome, startedMs) => {
+    edge.recordTogether(usesOf(transaction), outcome, startedMs);
     if (!outcome.ok) return sendFailure(edge, response, transaction, outcome.failure, outcome.failed ?? []);
     const results = writes.map((write) => ({ status: 204, context: contextText(write, outcome.context) }));
     sendText(edge, response, 200, JSON_TYPE, JSON.stringify({ results } satisfies TransactionAnswer));

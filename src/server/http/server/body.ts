@@ -5,23 +5,22 @@
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 import { badRequest, Problem } from "../../../api/problem.js";
 import { asBuffer, NO_BYTES } from "../../../util/bytes.js";
+import type { Items } from "../../edge/access.js";
+import type { BodyLimit, BodyParser } from "../../edge/exchange.js";
 import { FramedRequest } from "./framed-call.js";
 import type { HttpRequest, HttpResponse } from "./http-call.js";
 import type { HttpEdge } from "./http-edge.js";
-import { fail, refuse, sendProblem } from "./responses.js";
+import type { HttpExchange } from "./http-exchange.js";
+import { lostHeadersRefusal } from "./lost-headers.js";
+import { refuse } from "./responses.js";
 
 const PIECES_PER_BLOCK = 1024;
-
-export interface BodyLimit {
-  /** What the body is, as in "a value of 5 bytes". */
-  readonly what: string;
-  readonly bytesMax: number;
-}
 
 /** The largest size that a body may still have: its declared length, or `bytesMax` if that is missing or higher. */
 export function expectedBytes(headers: IncomingHttpHeaders, bytesMax: number): number {
   const declared = headers["content-length"];
-  return declared === undefined ? bytesMax : Math.min(Number(declared), bytesMax);
+  if (declared === undefined) return hasBody(headers) ? bytesMax : 0;
+  return Math.min(Number(declared), bytesMax);
 }
 
 /** The limit of a body that must say nothing: see `saysNothing`. */
@@ -33,38 +32,33 @@ export function hasBody({ "content-length": length = "0", "transfer-encoding": c
 
 /** Whether a body is as good as none. Some libraries send one of these with every request. */
 export function saysNothing(body: Uint8Array): boolean {
-  return /^\s*(\{\s*\}|null)?\s*$/.test(asBuffer(body).toString("latin1"));
+  return body.length === 0 || /^\s*(\{\s*\}|null)?\s*$/.test(asBuffer(body).toString("latin1"));
 }
 
 /**
- * Counts a request as under way, reads and parses its body, and calls `run`, which must call `edge.leave(bodyBytes)` at
- * its end. Returns a problem if the node has no room for the request.
+ * Reads the body of a batch or a transaction, checks the token's roles for each item, reserves the room of one request
+ * for each item, and calls `run`. Returns the refusal if there is no room for the body.
  */
-export function withBody<Parsed>(
-  call: { readonly edge: HttpEdge; readonly request: HttpRequest; readonly response: HttpResponse },
-  limit: BodyLimit,
-  parse: (body: Uint8Array) => Parsed | Problem,
-  run: (parsed: Parsed, bodyBytes: number) => void,
+export function withItems<Parsed>(
+  exchange: HttpExchange,
+  what: string,
+  parse: BodyParser<Parsed>,
+  itemsOf: (parsed: Parsed) => Items,
+  run: (parsed: Parsed) => void,
 ): Problem | undefined {
-  const { edge, request, response } = call;
-  const bodyBytes = expectedBytes(request.headers, limit.bytesMax);
-  const refusal = edge.enter(bodyBytes);
-  if (refusal !== undefined) return refusal;
-  readBody(edge, request, response, limit, (body) => {
-    let isRunning = false;
-    try {
-      const parsed = body && parse(body);
-      if (parsed instanceof Problem) sendProblem(edge, response, parsed);
-      else if (parsed !== undefined) {
-        isRunning = true;
-        run(parsed, bodyBytes);
-      }
-    } catch (thrown) {
-      fail(edge, response, thrown);
-    }
-    if (!isRunning) edge.leave(bodyBytes);
-  });
-  return undefined;
+  const { edge, request } = exchange;
+  const parseAndCheck: BodyParser<Parsed> = (body) => {
+    const parsed = parse(body);
+    if (parsed instanceof Problem) return parsed;
+    const { reads = [], writes = [] } = itemsOf(parsed);
+    const denied = lostHeadersRefusal(request, writes) ?? edge.access?.itemsRefusal(request.headers, { reads, writes });
+    return denied ?? exchange.reserve(0, Math.max(0, reads.length + writes.length - 1)) ?? parsed;
+  };
+
+  const limit = { what, bytesMax: edge.limits.batchBytesMax };
+  const noRoom = exchange.reserve(exchange.bodyBytes(limit));
+  if (noRoom === undefined) exchange.readBody(limit, parseAndCheck, run);
+  return noRoom;
 }
 
 /**
@@ -85,6 +79,8 @@ export function readBody(
     refuse(edge, request, response, tooLarge(String(request.body.length)));
     return done(undefined);
   }
+  if (request.method === "DELETE" && !hasBody(request.headers)) return done(NO_BYTES);
+
   const pieces = new Pieces();
   let length = 0;
   const finish = (body: Uint8Array | undefined): void => {

@@ -2,9 +2,11 @@
  * The edge, with what only the requests over HTTP and in frames share.
  */
 
-import { Edge } from "../../edge/edge.js";
+import type { Problem } from "../../../api/problem.js";
+import { Edge, type EdgeParts } from "../../edge/edge.js";
 import { AnswerBatch } from "./answer-batch.js";
 import type { HttpResponse } from "./http-call.js";
+import type { HttpExchange } from "./http-exchange.js";
 import { SlowHttp } from "./slow-http.js";
 
 export class HttpEdge extends Edge {
@@ -14,4 +16,12 @@ export class HttpEdge extends Edge {
   readonly waitingReaders = new Map<HttpResponse, () => void>();
   readonly answerBatch: AnswerBatch = new AnswerBatch(this.backPressure);
   readonly slowHttp: SlowHttp = new SlowHttp(this);
+
+  constructor(
+    dependencies: EdgeParts,
+    /** The checks of the HTTP server itself, such as the browser guard. They precede the decoding of a request. */
+    readonly serverRefusal: (exchange: HttpExchange) => Problem | undefined,
+  ) {
+    super(dependencies);
+  }
 }

@@ -86,24 +86,6 @@ export function fail(edge: HttpEdge, response: HttpResponse, thrown: unknown): v
   } else if (!response.writableEnded) response.destroy();
 }
 
-/**
- * Wraps a callback that goes on with a request after a wait, so that an exception in it fails only that request. The
- * callback should first give back what the request has taken from the edge.
- */
-export function guarded<Outcome>(
-  edge: HttpEdge,
-  response: HttpResponse,
-  callback: (outcome: Outcome) => void,
-): (outcome: Outcome) => void {
-  return (outcome) => {
-    try {
-      callback(outcome);
-    } catch (thrown) {
-      fail(edge, response, thrown);
-    }
-  };
-}
-
 function answerOf(problem: Problem): ErrorAnswer {
   const body = problem.toJson();
   return { status: problem.status, headers: [...textHeaders(PROBLEM_TYPE, body), ...problem.headers], body };

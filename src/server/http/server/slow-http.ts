@@ -32,14 +32,15 @@ export class SlowHttp {
     this.subjects.set(response, subject);
   }
 
-  /** Times a request from now until its answer is sent, unless it is a long poll. */
-  watch(request: HttpRequest, response: HttpResponse): void {
-    if (isLongPoll(request.url as string)) return;
-    const startedMs = performance.now();
-    response.once("close", () => this.onEnded(request, response, startedMs));
+  /** Times a request from now until its response is sent. */
+  watch(request: HttpRequest, response: HttpResponse, onClosed?: () => void, startedMs = performance.now()): void {
+    response.once("close", () => {
+      onClosed?.();
+      if (!isLongPoll(request.url as string)) this.onEnded(request, response, startedMs);
+    });
   }
 
-  onEnded(request: HttpRequest, response: HttpResponse, startedMs: number): void {
+  private onEnded(request: HttpRequest, response: HttpResponse, startedMs: number): void {
     const { slowLog, limits } = this.edge;
     if (!slowLog.takes(performance.now() - startedMs)) return;
     const { path, queryText } = splitTarget(request.url as string);

@@ -8,23 +8,24 @@ export interface ProductMutant extends Mutant {
   readonly checks: RegExp;
 }
 
-/** Gives a call of the direct path a request at ONE in place of one at QUORUM. */
-function lowered(call: string): Mutant["edits"] {
-  const request = 'request.level === "QUORUM" ? { ...request, level: "ONE" } : request';
-  return [{ file: "server/http/server/direct-requests.js", find: `${call}(request,`, replace: `${call}(${request},` }];
+/** Gives a call of the edge a request at ONE in place of one at QUORUM, if the request has come by the direct path. */
+function lowered(call: string, request: string): Mutant["edits"] {
+  const isLowered = `"message" in exchange && ${request}.level === "QUORUM"`;
+  const replace = `${call}(${isLowered} ? { ...${request}, level: "ONE" } : ${request},`;
+  return [{ file: "server/edge/edge.js", find: `${call}(${request},`, replace }];
 }
 
 export const PRODUCT_MUTANTS: readonly ProductMutant[] = [
   {
     name: "direct-read-at-one",
     defect: "the direct path answers a read at QUORUM from one replica",
-    edits: lowered("edge.reads.read"),
+    edits: lowered("this.read", "get.request"),
     checks: /^read at QUORUM/,
   },
   {
     name: "direct-write-at-one",
     defect: "the direct path acknowledges a write at QUORUM when one replica has it",
-    edits: lowered("edge.node.write"),
+    edits: lowered("this.write", "request"),
     checks: /^read at QUORUM/,
   },
   {

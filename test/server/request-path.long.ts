@@ -1,4 +1,4 @@
-/** docs/internals/architecture.md names the functions that run for a PUT: three nodes in this process show it. */
+/** architecture.md names the functions that run for a get and a put. A cluster in this process shows it. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { loadClusterFile, startNode } from "../../src/index.js";
+import { loadClusterFile, MurmurClient, startNode } from "../../src/index.js";
 import { freePorts } from "../../src/testing/processes.js";
 import { eventually } from "../eventually.js";
 import { PATIENT, withPace } from "../patience.js";
@@ -15,13 +15,26 @@ const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const SILENT = { info() {}, warn() {}, error() {} };
 
 /** The steps of the page: a file and a function each. */
-function steps(): string[] {
+function steps(operation: string): string[] {
   const page = readFileSync(join(ROOT, "docs/internals/architecture.md"), "utf8");
-  const [, block = ""] = /^```put\n(.*?)^```/ms.exec(page) ?? [];
+  const [, block = ""] = new RegExp(`^\`{3}${operation}\n(.*?)^\`{3}`, "ms").exec(page) ?? [];
   return [...block.matchAll(/^(\S+)\.ts (\w+)/gm)].map(([, file, name]) => `${file} ${name}`);
 }
 
-test("a PUT takes the way that the docs describe", async () => {
+async function calledBy(session: Session, call: () => Promise<unknown>): Promise<Set<string>> {
+  await session.post("Profiler.takePreciseCoverage");
+  await call();
+  const { result } = await session.post("Profiler.takePreciseCoverage");
+  return new Set(
+    result.flatMap(({ url, functions }) =>
+      functions
+        .filter(({ ranges }) => (ranges[0]?.count ?? 0) > 0)
+        .map(({ functionName }) => `${url.split("/dist/src/")[1]?.replace(/\.js$/, "")} ${functionName}`),
+    ),
+  );
+}
+
+test("a put and a get of the client take the ways that the docs describe", async () => {
   const folder = mkdtempSync(join(tmpdir(), "murmur-"));
   const ports = await freePorts(6);
   const nodes = [0, 1, 2].map(
@@ -44,26 +57,26 @@ test("a PUT takes the way that the docs describe", async () => {
   await session.post("Profiler.enable");
   await session.post("Profiler.startPreciseCoverage", { callCount: true, detailed: false });
   const running = await Promise.all(["n0", "n1", "n2"].map(start));
+  const client = new MurmurClient({ nodes: [`http://127.0.0.1:${ports[0]}`], timeoutMs: 30_000 });
+  const users = client.bucket("users");
+  const calls = {
+    put: () => users.put("ada", "Ada", { consistency: "ALL" }),
+    get: () => users.get("ada", { consistency: "QUORUM" }),
+  };
   try {
-    const put = () =>
-      fetch(`http://127.0.0.1:${ports[0]}/v1/buckets/users/keys/ada?w=ALL`, { method: "PUT", body: "Ada" });
-    await eventually(put, ({ status }) => status === 204);
-    await session.post("Profiler.takePreciseCoverage");
-    assert.equal((await put()).status, 204);
-    const { result } = await session.post("Profiler.takePreciseCoverage");
-    const called = new Set(
-      result.flatMap(({ url, functions }) =>
-        functions
-          .filter(({ ranges }) => (ranges[0]?.count ?? 0) > 0)
-          .map(({ functionName }) => `${url.split("/dist/src/")[1]?.replace(/\.js$/, "")} ${functionName}`),
-      ),
-    );
-    assert.ok(steps().length > 15);
-    assert.deepEqual(
-      steps().filter((step) => !called.has(step)),
-      [],
-    );
+    await eventually(() => calls.put().then(Boolean, () => false));
+    for (let count = 0; count < 60; count++) await calls.get();
+    for (const [operation, call] of Object.entries(calls)) {
+      assert.ok(steps(operation).length > 15);
+      const missingSteps = async () => {
+        const called = await calledBy(session, call);
+        return steps(operation).filter((step) => !called.has(step));
+      };
+      // On a busy machine a request may be slow, and then gets an ordinary response.
+      await eventually(missingSteps, (missing) => missing.length === 0);
+    }
   } finally {
+    await client.close();
     session.disconnect();
     await Promise.all(running.map((node) => new Promise<void>((resolve) => node.stop(resolve))));
     rmSync(folder, { recursive: true });

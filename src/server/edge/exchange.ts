@@ -1,0 +1,93 @@
+/**
+ * An exchange is one request of a client with its response, as the edge sees them. A subclass knows the encoding.
+ */
+
+import type { Socket } from "node:net";
+import type { KeyQuery } from "../../api/parameters.js";
+import type { Problem } from "../../api/problem.js";
+import type { ReadOutcome, ReadRequest, WriteOutcome, WriteRequest } from "../../core/coordinator/coordinator.js";
+import type { NodeApi } from "../../core/node/node-api.js";
+import type { Access, Credentials } from "./access.js";
+import type { RequestKind } from "./admission.js";
+import type { Edge } from "./edge.js";
+
+export abstract class Exchange {
+  abstract readonly edge: Edge;
+  abstract readonly socket: Socket;
+  abstract readonly credentials: Credentials;
+  /** A request that is not about data has no kind, and is always admitted. */
+  abstract readonly kind: RequestKind | undefined;
+  abstract readonly isLongPoll: boolean;
+  /** Whether the response was sent, or the client has cancelled the request. */
+  abstract readonly isClosed: boolean;
+  /** How long an overloaded node may delay the refusal. */
+  abstract readonly refusalHoldMs: number;
+  private reservedBytes = 0;
+  private reservedRequests = 0;
+
+  abstract accessRefusal(access: Access): Problem | undefined;
+  /** Times the request for the slow log. `onClosed` is called when the response is sent, or the client has left. */
+  abstract watch(onClosed?: () => void): void;
+  abstract refuse(problem: Problem): void;
+  /** Ends the exchange after an exception, and releases its room. */
+  abstract fail(thrown: unknown): void;
+
+  /** Reserves room at the edge until `release`, or returns the refusal. Reservations add up. */
+  reserve(bodyBytes = 0, requests = 1): Problem | undefined {
+    const refusal = this.edge.enter(bodyBytes, requests);
+    if (refusal !== undefined) return refusal;
+    this.reservedBytes += bodyBytes;
+    this.reservedRequests += requests;
+    return undefined;
+  }
+
+  release(): void {
+    this.edge.leave(this.reservedBytes, this.reservedRequests);
+    this.reservedBytes = 0;
+    this.reservedRequests = 0;
+  }
+
+  /** Calls `callback` now. An exception in the callback fails only this exchange. */
+  guard<Value>(callback: (value: Value) => void, value: Value): void {
+    try {
+      callback(value);
+    } catch (thrown) {
+      this.fail(thrown);
+    }
+  }
+}
+
+/** All that an encoding contributes to `Edge.get` and `Edge.put`. */
+export interface KeyCodec {
+  decodeGet(): DecodedGet | Problem;
+  encodeGet(get: DecodedGet, outcome: ReadOutcome): void;
+  decodePut(): DecodedPut | Problem;
+  /** The largest size that the body may have. */
+  bodyBytes(limit: BodyLimit): number;
+  /** Calls `onParsed` when the body has arrived. If the body is refused or never arrives, the room is released. */
+  readBody<Parsed>(limit: BodyLimit, parse: BodyParser<Parsed>, onParsed: (parsed: Parsed) => void): void;
+  encodePut(request: WriteRequest, outcome: WriteOutcome): void;
+}
+
+export interface DecodedGet {
+  readonly request: ReadRequest;
+  readonly query: KeyQuery;
+  /** Replaces the plain read, if the key may have siblings. */
+  read: NodeApi["read"] | undefined;
+}
+
+/** The checked head of a put, a delete or a change of a CRDT. The body may not have arrived yet. */
+export interface DecodedPut {
+  readonly bodyLimit: BodyLimit;
+  readonly parseBody: BodyParser<WriteRequest>;
+  /** Replaces the plain write, if the put keeps the expiry of the old value. */
+  readonly write: NodeApi["write"] | undefined;
+}
+
+export type BodyParser<Parsed> = (body: Uint8Array) => Parsed | Problem;
+
+export interface BodyLimit {
+  /** What the body is, as in "a value of 5 bytes". */
+  readonly what: string;
+  readonly bytesMax: number;
+}

@@ -1,0 +1,54 @@
+/**
+ * Decodes and encodes the gets and puts that name a path, over HTTP or in a frame, for `Edge.get` and `Edge.put`.
+ */
+
+import { type Address, keyAddress, splitTarget } from "../../../api/address.js";
+import { Problem } from "../../../api/problem.js";
+import type { ReadOutcome, WriteOutcome, WriteRequest } from "../../../core/coordinator/coordinator.js";
+import type { DecodedGet, DecodedPut, KeyCodec } from "../../edge/exchange.js";
+import { answerRead, decodeGet, type KeyHead } from "../routes/read-key.js";
+import { answerWrite, decodePut } from "../routes/write-key.js";
+import { mergeSiblings } from "../sibling-answers.js";
+import { HttpExchange } from "./http-exchange.js";
+
+export class SingleKeyExchange extends HttpExchange implements KeyCodec {
+  decodeGet(): DecodedGet | Problem {
+    const { edge } = this;
+    const head = this.decodeHead();
+    const get = head instanceof Problem ? head : decodeGet(edge, head);
+    if (get instanceof Problem) return get;
+
+    get.read = (request, done) => {
+      const onRead = (outcome: ReadOutcome) => {
+        if (outcome.ok) edge.siblingWarnings.check(request.bucket, request.key, outcome.view);
+        if (get.query.merge) mergeSiblings(edge.mergers, request, outcome, done);
+        else done(outcome);
+      };
+      edge.reads.read(request, this.guarded(onRead));
+    };
+    return get;
+  }
+
+  encodeGet(get: DecodedGet, outcome: ReadOutcome): void {
+    answerRead(this, get, outcome);
+  }
+
+  decodePut(): DecodedPut | Problem {
+    const head = this.decodeHead();
+    return head instanceof Problem ? head : decodePut(this.edge, head);
+  }
+
+  encodePut(request: WriteRequest, outcome: WriteOutcome): void {
+    answerWrite(this, request, outcome);
+  }
+
+  private decodeHead(): KeyHead | Problem {
+    const { edge } = this;
+    const { method = "", url = "", headers } = this.request;
+    const { path, queryText } = splitTarget(url);
+    const address = edge.serverRefusal(this) ?? (keyAddress(path, edge.limits.keyBytesMax) as Address | Problem);
+    if (address instanceof Problem) return address;
+
+    return edge.addressRefusal(address) ?? { method, bucket: address.bucket, key: address.key, queryText, headers };
+  }
+}
