@@ -123,3 +123,30 @@ test("getMany unwraps a counter although its bucket had registers at the client'
   await node.db.bucket("retyped").add("k", 5);
   assert.equal((await getMany())[0]?.plain, 5);
 });
+
+test("a burst after an idle time shares one new connection, and an aborted put is not sent", async (context) => {
+  const db = new MurmurClient({ nodes: [node.url], timeoutMs: 30_000 });
+  context.after(() => db.close());
+  const bucket = db.bucket("short");
+  const burst = async () => void (await Promise.all(Array.from({ length: 20 }, () => bucket.get("none"))));
+  const paths: string[] = [];
+  const onRequest = ({ request }: { request: ClientRequest }) => void paths.push(request.path);
+  subscribe("http.client.request.start", onRequest as never);
+  context.after(() => unsubscribe("http.client.request.start", onRequest as never));
+  const { now } = Date;
+  let idleMs = 0;
+  context.mock.method(Date, "now", () => now() + idleMs);
+
+  // On a busy machine the connection may take so long that the requests go over HTTP after all.
+  await eventually(async () => {
+    await becomeDirect(20, burst);
+    idleMs += 1500;
+    paths.length = 0;
+    const aborter = new AbortController();
+    const put = bucket.put("aborted", 1, { signal: aborter.signal });
+    aborter.abort();
+    await Promise.all([assert.rejects(put), burst()]);
+    return paths.includes("/v1/frames") && !paths.some((path) => path.includes("/keys/"));
+  });
+  assert.equal((await bucket.get("aborted")).found, false);
+});
