@@ -16,6 +16,7 @@
  * - Malformed bytes close this connection, and affect no other.
  * - `onClosed` comes last, exactly once.
  */
+import { equalBytes } from "../../util/bytes.js";
 import type { Socket } from "node:net";
 import type { Limits } from "../../core/config/limits.js";
 import type { Cancel, Clock } from "../../core/ports.js";
@@ -125,12 +126,12 @@ export class Connection {
     if (this.phase === "ending") return;
     this.silentTicks = 0;
     this.awaitsAnswer = false;
-    this.owesAnswer ||= !chunk.equals(HEARTBEAT);
+    this.owesAnswer ||= !equalBytes(chunk, HEARTBEAT);
     const { payloads, malformed } = this.parser.push(chunk);
     let next = 0;
     while (this.phase === "handshake" && next < payloads.length) this.onHandshake(payloads[next++] as Uint8Array);
     if (this.isAccepted()) {
-      const frames = payloads.slice(next).filter((payload) => payload.length > 0);
+      const frames = next === 0 && payloads.every(isMessage) ? payloads : payloads.slice(next).filter(isMessage);
       if (frames.length > 0) this.events.onFrames(frames, chunk.length);
     }
     if (malformed !== undefined) this.onMalformed(malformed);
@@ -169,3 +170,6 @@ export class Connection {
     return this.phase === "accepted";
   }
 }
+
+/** An empty frame is only a heartbeat. */
+const isMessage = (payload: Uint8Array): boolean => payload.length > 0;
