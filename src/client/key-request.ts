@@ -59,7 +59,7 @@ export function sendKeyRequest(shared: ClientParts, request: KeyRequest, bounds:
   begin(shared, call, bounds);
 }
 
-/** Whether the answer is a result: a value, several, none, or a successful write. */
+/** Whether the response is a result: a value, several, none, or a successful write. */
 function isResult({ status, context }: HttpAnswer): boolean {
   const isKnown = status === 200 || status === 204 || status === 300 || status === 304 || status === 404;
   return isKnown && context !== undefined;

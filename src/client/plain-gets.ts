@@ -1,9 +1,9 @@
 /**
- * Plain gets: those of a register with no option but a level and a timeout, on a connection with frames.
+ * A plain get reads a register through a connection with frames, and has no option but a level and a timeout.
  *
- * Nearly all of them have their answer before a hedge is due, so they do without an operation (operation.ts), and share
- * one timer. A get that is late, or has any other outcome than a result, becomes an operation whose first attempt is
- * under way. So hedges, retries and errors have one source.
+ * Nearly all plain gets have their response before a hedge is due, so they need no operation (operation.ts), and share
+ * one timer. A get that is late or fails becomes an operation whose first attempt is in progress. So hedges, retries
+ * and errors have one source.
  */
 
 import { utf8 } from "../util/bytes.js";
@@ -65,15 +65,17 @@ export class PlainGets {
     const timeoutMs = checkedTimeout(options.timeoutMs ?? shared.timeoutMs);
     shared.drain.check(shared);
     shared.admit();
+
     const keyBytes = utf8(key);
     const owners = knownNodes.ownersOf(name, key, keyBytes);
-    // An operation tells the node which owner is late.
+    // An operation tells the node which replica is late.
     if (owners.length === 0 || owners.some(isLate)) return undefined;
     const endpoint = knownNodes.choose(owners, NOT_TRIED);
     if (endpoint === undefined) return undefined;
     const nowMs = this.world.nowMs();
     const waitMs = Math.max(1, Math.min(knownNodes.hedgeDelayMs(endpoint, nowMs), knownNodes.stallDelayMs(nowMs)));
     if (waitMs >= timeoutMs) return undefined;
+
     const sentTimeoutMs = shared.nodeLimits.timeoutMs(timeoutMs);
     const inSession = shared.session?.({ bucket: name, key }, false, level);
     if (inSession !== undefined && inSession.seen === undefined) return undefined;
@@ -82,6 +84,7 @@ export class PlainGets {
     const get = new PlainGet(this, bucket, key, { bucket: name, key: keyBytes, queryText }, plan);
     const result = get.send();
     if (result === undefined) return undefined;
+
     shared.retries.earn(limits.retryPercent);
     if (shared.mayHedge) shared.hedges.earn(limits.hedgePercent);
     get.lateAtMs = nowMs + waitMs;
@@ -98,7 +101,7 @@ export class PlainGets {
     return this.query.text;
   }
 
-  /** A get has its result, or has become an operation. */
+  /** Called when a get has its result, or has become an operation. */
   onEnded(): void {
     if (--this.open > 0) return;
     this.watched = [];
@@ -111,8 +114,9 @@ export class PlainGets {
     this.cancelTimer?.();
     this.timerDueMs = dueMs;
     this.cancelTimer = world.after(dueMs - nowMs, () => {
-      // This process itself was late. The answers may have arrived: read them first.
-      if (world.nowMs() - dueMs > dueMs - nowMs) world.soon(() => this.handOverLate(dueMs));
+      // After a pause of this process, the responses may wait in the sockets.
+      const wasProcessPaused = world.nowMs() - dueMs > dueMs - nowMs;
+      if (wasProcessPaused) world.soon(() => this.handOverLate(dueMs));
       else this.handOverLate(dueMs);
     });
   }
@@ -182,7 +186,7 @@ class PlainGet implements HttpRequest {
     this.resolve?.(Promise.reject(closedDuringCall(false)));
   }
 
-  /** `outcome` is undefined while the request is under way. */
+  /** Turns the get into an operation. `outcome` is undefined while the request is in progress. */
   handOver(outcome: HttpOutcome | undefined): void {
     this.end();
     const { level, timeoutMs, ...attempt } = this.plan;
@@ -201,6 +205,7 @@ class PlainGet implements HttpRequest {
     if (!isOneOrNone || outcome.context === undefined) return this.handOver(outcome);
     // A reset calls a function of the user, which may throw.
     if (outcome.headers["murmur-reset"] !== undefined) return this.handOver(outcome);
+
     const { endpoint, startedMs, inSession } = this.plan;
     const { name, shared } = this.bucket;
     this.end();

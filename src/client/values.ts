@@ -1,6 +1,6 @@
 /**
- * Encodes values for requests, and decodes the answers of nodes into results. Text is stored in the charset of its content
- * type. Without one it is UTF-8, as in HTTP.
+ * Encodes values for requests, and decodes the responses of nodes into results. Text is stored in the charset of its
+ * content type. Without one it is UTF-8, as in HTTP.
  */
 
 import { isUtf8 } from "node:buffer";
@@ -61,7 +61,7 @@ export function encodeInPlace(value: unknown, given: string | undefined, place: 
   return { bytes: utf8(jsonOf(value, place)), contentType: contentType ?? JSON_TYPE };
 }
 
-/** Encodes the value that replaces a value that was read. It keeps the content type as long as it is of the same kind. */
+/** Encodes the successor of a value that was read. A successor of the same kind keeps the content type. */
 export function encodeSuccessor(value: unknown, { value: former, contentType }: GetResult): Encoded {
   if (contentType === undefined || isBytes(value) !== isBytes(former)) return encodeValue(value);
   if (isBytes(value)) return encodeValue(value, contentType);
@@ -142,7 +142,7 @@ export function writeResultOf({ context = "", headers }: HttpAnswer): WriteResul
   return headers["murmur-reset"] === undefined ? { context } : { context, reset: true };
 }
 
-/** The result of a change of a counter, a set or a map, from the answer to its POST. */
+/** The result of a change of a counter, a set or a map, from the response to its POST. */
 export function changeOf<Value>(answer: HttpAnswer, node: string): ChangeResult<Value> {
   const value = innerValue<Value>(parsed(answer.body));
   if (value !== undefined) return { value, ...writeResultOf(answer) };
@@ -172,7 +172,7 @@ export function innerValue<Value>(json: unknown): Value | undefined {
   return typeof json === "object" && json !== null ? (json as { value?: Value }).value : undefined;
 }
 
-/** The field `plain` for a value that was read from a bucket, or from cells, of this type. Undefined: there is no value. */
+/** The field `plain` for a value from a bucket, or from cells, of this type. A missing value is undefined. */
 export function plainOf(type: string | undefined, value: unknown): Plain {
   if (type !== "counter" && type !== "set" && type !== "map") return {};
   return { plain: innerValue<Plain["plain"]>(value) ?? { counter: 0, set: [], map: {} }[type] };
@@ -230,7 +230,7 @@ function foundIn<Value>(answer: HttpAnswer, node: string): GetResult<Value> {
   const value = decodeValue(body, contentType) as Value;
   const result = { found: true, value, values: [value], siblings: [], contentType, context, replicas };
   if (expiresAt !== undefined) Object.assign(result, expiryOf({ expiresAt }));
-  // Only the answers of agreed buckets have a fencing token. Their context names one version.
+  // Only the responses of agreed buckets have a fencing token. Their context names one version.
   return headers["murmur-fence"] === undefined ? result : { ...result, version: context };
 }
 

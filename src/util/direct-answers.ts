@@ -1,5 +1,5 @@
 /**
- * The direct answers of `murmur/2`, which a node may give to a keyed request (request-frames.ts) that has succeeded.
+ * The direct responses of `murmur/2`, which a node may give to a keyed request (request-frames.ts) that has succeeded.
  * They have fields in place of headers, and only those that a client needs.
  *
  *     answer    id u32 | 0x8000 + status u16 | step u32 | context token u8 + bytes | replicas | value

@@ -1,18 +1,18 @@
 /**
- * The messages of `murmur/1`, by which clients send many small requests over one connection, and get the answers in any
- * order. They say what HTTP says, in fewer bytes, inside the frames of frames.ts:
+ * The messages of `murmur/1`, by which clients send many small requests over one connection, and get the responses in
+ * any order. They say what HTTP says, in fewer bytes, inside the frames of frames.ts:
  *
  *     request   id u32 | method u8 | path u16 + text | headers | body
  *     answer    id u32 | status u16 | headers | body
  *     headers   count u8, then for each: its number in HEADERS u8 | value u16 + text
  *               one that has no number: 0 u8 | name u8 + text | value u16 + text
  *
- * `murmur/2` adds a second form of request for the direct path, and its answers (direct-answers.ts):
+ * `murmur/2` adds a second form of request for the direct path, and its responses (direct-answers.ts):
  *
  *     keyed     id u32 | 0x80 + method u8 | bucket u8 + text | key u16 + bytes | query u16 + text | headers | body
  *
- * A request with the method 0 cancels the one with its id. An answer with the id 0 and the status 0 says that the node takes
- * no more requests on this connection. Texts have one byte a character, as in HTTP.
+ * A request with the method 0 cancels the one with its id. A response with the id 0 and the status 0 says that the node
+ * takes no more requests on this connection. Texts have one byte a character, as in HTTP.
  */
 
 import { asBuffer, isTextAt, type NativeBuffer, newBytes, putLatin1, putWord, wordAt } from "./bytes.js";
@@ -42,8 +42,8 @@ const METHODS = ["", "GET", "HEAD", "PUT", "POST", "DELETE"];
 export const CANCEL = METHODS[0] as string;
 
 /**
- * The headers with a number, which is part of the protocol. Others are sent by name: a node of an earlier release would not
- * know a new number, and could not serve the request as it is meant.
+ * The headers with a number, which is part of the protocol. Others are sent by name: a node of an earlier release would
+ * not know a new number, and could not serve the request as it is meant.
  */
 export const HEADERS = [
   "",
@@ -195,7 +195,7 @@ export function cancelledIn(payloads: readonly Uint8Array[]): Set<number> | unde
   return ids;
 }
 
-/** Decodes an answer, or returns undefined if the bytes are malformed. The body is a view of `payload`. */
+/** Decodes a response, or returns undefined if the bytes are malformed. The body is a view of `payload`. */
 export function decodeAnswer(payload: Uint8Array): AnswerMessage | undefined {
   const bytes = asBuffer(payload);
   if (bytes.length < 7) return undefined;

@@ -13,9 +13,9 @@ export interface HttpRequest {
   /** The headers, as names and values in turn. `Host` is added. */
   readonly headers: readonly string[];
   readonly body: Uint8Array | undefined;
-  /** What its path says, if it is a get, put or delete of a register, which a node may serve on its direct path. */
+  /** The fields of the path, for a get, put or delete of a register, which may go in a keyed frame. */
   readonly keyed?: KeyedTarget | undefined;
-  /** Whether it is a page or a batch of so few items that it may share the connection of the requests for single keys. */
+  /** Whether a page or a batch has so few items that it may share the connection of the requests for single keys. */
   readonly isSmall?: boolean | undefined;
   /** Whether a reader of a feed or a watch sends it. These have connections of their own. */
   readonly isForFeed?: boolean | undefined;
@@ -42,7 +42,7 @@ export function directAnswer({ status, step, context, contentType, expiresAt, bo
   return { kind: "answer", status, step, context, contentType, expiresAt, body, replicas, headers: NO_HEADERS };
 }
 
-/** No answer came. `wasSent` is false if no byte of the request can have reached the node. */
+/** No response came. `wasSent` is false if no byte of the request can have reached the node. */
 export interface Broken {
   readonly kind: "broken";
   readonly wasSent: boolean;
@@ -56,7 +56,7 @@ export type HttpOutcome = HttpAnswer | Broken;
 export interface Sent {
   /** Whether any of the request may have reached the node. */
   readonly wasSent: boolean;
-  /** Whether it goes in a frame. To give up a request over HTTP costs its connection. */
+  /** Whether the request goes in a frame. Giving up a request over HTTP costs a connection. */
   readonly isFramed?: true;
   /** Gives the request up; no outcome follows. Returns whether any of it may have reached the node. */
   destroy(): boolean;

@@ -1,8 +1,8 @@
 /**
  * Notices that this process has stood still, as a serverless function does between two calls.
  *
- * Its connections may have ended meanwhile. The process learns that only after its next request has left, or never, if a
- * gateway has dropped them. The outcome of a write would then be unknown. So a connection from before a pause gets no
+ * Its connections may have ended meanwhile. The process learns that only after its next request has left, or never, if
+ * a gateway has dropped them. The outcome of a write would then be unknown. So a connection from before a pause gets no
  * further requests. A pause shows as a gap between the beats of a timer, which runs only while connections are open.
  */
 import type { Duplex } from "node:stream";

@@ -14,9 +14,7 @@ import { hashOfToken, type Permission, parseToken, type Role, type TokenRecord }
 const REMEMBERED_MAX = 1000;
 /** Wrong tokens get their answer after this time. It is shorter than the timeouts of clients, which need to see it. */
 const REFUSAL_DELAY_MS = 200;
-/**
- * The most refusals that are delayed at a time. Further ones are sent at once, or wrong tokens could take all memory.
- */
+/** The most refusals that are delayed at a time. Without this bound, wrong tokens could take all memory. */
 const DELAYED_REFUSALS_MAX = 256;
 const BEARER = /^Bearer +([\x21-\x7e]+) *$/i;
 const CHALLENGE = ["WWW-Authenticate", 'Bearer realm="murmur"'];

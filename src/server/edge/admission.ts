@@ -93,10 +93,7 @@ export class Admission {
     this.finished++;
   }
 
-  /**
-   * Called every BEAT_MS or later, with the time since the last call and the share of it that the event loop was at
-   * work.
-   */
+  /** Called every BEAT_MS or later, with the time since the last call and the event loop's utilization. */
   beat(elapsedMs: number, busyShare: number): void {
     this.lengthMs += elapsedMs;
     this.busyMs += elapsedMs * busyShare;
@@ -228,7 +225,7 @@ export class AdmissionControl extends Admission {
     this.served++;
   }
 
-  /** Ends a request that `enter` has accepted, and that has had its answer. */
+  /** Ends a request that `enter` has accepted, and that has had its response. */
   readonly onServed = (): void => {
     this.leave();
     this.earnRefusal();
@@ -253,9 +250,8 @@ export class AdmissionControl extends Admission {
 }
 
 /**
- * Calls `work` after the event loop has polled all sockets once more. A request that has waited in its socket for long
- * may be of a client that has given up. The end of its connection is read right after it, and to serve it would only
- * delay others.
+ * Calls `work` after the event loop has polled all sockets once more. If a request has waited in its socket for long,
+ * the client may have given up. That poll reads the end of such a connection.
  */
 export function afterNextPoll(work: () => void): void {
   setImmediate(() => setImmediate(work));

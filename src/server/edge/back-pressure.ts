@@ -1,20 +1,18 @@
 /**
- * The answers that clients have not read yet, in any protocol.
+ * The responses that clients have not read yet, in any protocol.
  */
 
 import type { Socket } from "node:net";
 import type { Limits } from "../../core/config/limits.js";
 import type { Meter } from "../../core/ports.js";
 
-/**
- * What holds the bytes that a client has not read: a response of node:http, or a connection that all its answers share.
- */
+/** The holder of a client's unread bytes: a response of node:http, or a connection that many responses share. */
 export interface BufferedOutput {
   readonly req: { readonly socket: Socket };
   readonly writableLength: number;
 }
 
-/** Answers with fewer unread bytes are ignored: they will fit into the buffers of the sockets soon. */
+/** Responses with fewer unread bytes are ignored: they will fit into the buffers of the sockets soon. */
 const LEAST_BYTES = 16 * 1024;
 
 /** A client that has taken no byte for so long has stalled. */
@@ -29,15 +27,15 @@ interface Progress {
 }
 
 /**
- * Back-pressure: limits the memory for answers that clients do not read.
+ * Back-pressure: limits the memory for responses that clients do not read.
  *
- * Answers that are being read count toward the budget of reads (read-budget.ts), so a node fetches no faster than its
+ * Responses that are being read count toward the budget of reads (read-budget.ts), so a node fetches no faster than its
  * clients read. Those of stalled clients do not, or one such client would stop all large reads. Instead, all unread
- * answers together have a limit. Beyond it, connections are closed: the stalled ones first, and among those the one with
- * the oldest answer. That client may connect again.
+ * answers together have a limit. Beyond it, connections are closed: the stalled ones first, and among those the one
+ * with the oldest response. That client may connect again.
  */
 export class BackPressure {
-  /** Unread answers, the oldest first. Those that were read meanwhile are removed at the next count. */
+  /** Unread responses, the oldest first. Those that were read meanwhile are removed at the next count. */
   private readonly answers = new Map<BufferedOutput, Progress>();
   private countedMs = 0;
   private flowing = 0;
@@ -53,7 +51,7 @@ export class BackPressure {
     return this.flowing;
   }
 
-  /** Counts an answer that was written to its end. */
+  /** Counts a response that was written to its end. */
   add(answer: BufferedOutput): void {
     if (bytesLeft(answer) < LEAST_BYTES) return;
     if (!this.answers.has(answer)) this.answers.set(answer, { sentBytes: -1, sinceMs: performance.now() });

@@ -1,9 +1,9 @@
 /**
- * The reads of a node within its budget (read-budget.ts), for requests over HTTP and in frames.
+ * Runs the reads of clients within the node's budget of bytes (read-budget.ts).
  *
- * A read waits for room for up to half of its time, and then fails as `overloaded`. A page that runs out of room after
- * its first items ends early instead. A read that has waited names the step at which it came, so that it is not made in a
- * later generation of its bucket than the one that its route has checked.
+ * A read waits for room for up to half of its timeout, and then fails as `overloaded`. A page that runs out of room
+ * after its first items ends early instead. A waiting read remembers the version of the topology, so that the node
+ * refuses the read if the bucket is dropped meanwhile.
  */
 
 import type { ReadTogetherOutcome } from "../../core/agreement/transactions/transaction-api.js";
@@ -24,7 +24,7 @@ import { withFields } from "../../util/with-fields.js";
 import { Claim, type FetchPlan, NO_ROOM, type ReadBudget, SMALL_BYTES_MAX } from "./read-budget.js";
 
 const WAITING_SHARE = 0.5;
-/** A request for many keys may fetch this much however low `batchAnswerBytesMax` is, since a state may dwarf its value. */
+/** A request for many keys may always fetch this much, because a stored state may be far larger than its value. */
 const FETCHED_BYTES_MIN = 32 * 1024 * 1024;
 
 type Timed = Pick<ReadRequest, "deadlineMs" | "allowance" | "checkedAtStep"> & Partial<Pick<ReadRequest, "level">>;
@@ -70,6 +70,7 @@ export class BudgetedReads {
       const waitMs = waitedMs > 0 ? 0 : request.waitMs;
       endWait = this.node.changes({ ...within(request, allowance, waitedMs), waitMs }, onPage);
     };
+
     const sizeOf = (page: ChangesOutcome) =>
       page.ok ? bytesOf(page.changes.filter((each) => each.kind === "state")) : undefined;
     const waitMs = request.deadlineMs * WAITING_SHARE;
@@ -107,7 +108,7 @@ export class BudgetedReads {
     this.fetchMany(plan, (outcomes) => done({ reads: outcomes, writes: written ?? [] }));
   };
 
-  /** Runs a read that does not report its size, with room for the largest value. The outcome is undefined without room. */
+  /** Runs a read of unknown size, with room for the largest value. Without room the outcome is undefined. */
   ofUnknownSize<Outcome>(
     deadlineMs: number,
     read: (deadlineMs: number, done: (outcome: Outcome) => void) => void,
@@ -150,7 +151,7 @@ export class BudgetedReads {
     const account = this.budget.open();
     new Claim(account).fetch(plan, (outcome) => {
       done(outcome);
-      // The answer may wait for the end of this turn of the event loop; see `AnswerBatch`.
+      // The response may wait for the end of this turn of the event loop; see `AnswerBatch`.
       if (account.bytes > SMALL_BYTES_MAX) setImmediate(() => account.close());
       else account.close();
     });
@@ -209,7 +210,7 @@ function within<Request extends Timed>(request: Request, allowance: Allowance, w
   return withFields(request, { allowance, deadlineMs: timeLeftMs(request.deadlineMs, waitedMs) });
 }
 
-/** Does what `within` does and names the step, with each field by its name, which is faster. */
+/** Like `within`, but names each field, because V8 adds fields to a copy slowly. */
 function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number, step: number): ReadRequest {
   const { bucket, key, sort, level, hedge, readRepair, isInParts, lateNode, seen } = request;
   const deadlineMs = timeLeftMs(request.deadlineMs, waitedMs);

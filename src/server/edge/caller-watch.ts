@@ -1,6 +1,6 @@
 /**
- * Tells whether the caller of a destructive request may have given it up. Such a request can wait in a socket or a queue
- * for any time, and would then destroy what its caller has made since. No clock of a caller is trusted for this.
+ * Tells whether the caller of a destructive request may have given it up. Such a request can wait in a socket or a
+ * queue for any time, and would then destroy what its caller has made since. No clock of a caller is trusted for this.
  */
 
 import type { Socket } from "node:net";

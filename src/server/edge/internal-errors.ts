@@ -1,6 +1,7 @@
 /**
- * Exceptions in the code that serves one request, in any protocol. Such a bug fails its request with an unknown outcome,
- * and the node goes on, since its state is whole. An exception that has broken off a turn of the core ends the process.
+ * Exceptions in the code that serves one request, in any protocol. Such a bug fails its request with an unknown
+ * outcome, and the node goes on, since its state is whole. An exception that has broken off a turn of the core ends the
+ * process.
  */
 
 import { Problem } from "../../api/problem.js";

@@ -1,13 +1,14 @@
 /**
- * The budget of bytes for all reads of a node's clients (`readBytesPendingMax`), from their fetch until the client has them.
+ * The budget of bytes for all reads of a node's clients (`readBytesPendingMax`), from their fetch until the client has
+ * them.
  *
- * Nobody knows the size of a read before it has begun. So each read begins at once, and the core reports the sizes that it
- * finds (core/coordinator/allowance.ts). A read that turns out large and has no room drops what it has, waits, and begins
- * again with its size reserved. Small reads therefore never wait behind large ones.
+ * Nobody knows the size of a read before it has begun. So each read begins at once, and the core reports the sizes that
+ * it finds (core/coordinator/allowance.ts). A read that turns out large and has no room drops what it has, waits, and
+ * begins again with its size reserved. Small reads therefore never wait behind large ones.
  *
- * A request has an `Account`, and a `Claim` for each thing that it fetches. Requests get room in the order of their age.
- * Those with several claims keep some bytes while they wait for more, so the oldest may exceed the budget: otherwise they
- * could all wait for each other.
+ * A request has an `Account`, and a `Claim` for each thing that it fetches. Requests get room in the order of their
+ * age. Those with several claims keep some bytes while they wait for more, so the oldest may exceed the budget:
+ * otherwise they could all wait for each other.
  */
 
 import type { Limits } from "../../core/config/limits.js";
@@ -23,9 +24,9 @@ export const SMALL_BYTES_MAX: number = 32 * 1024;
 const FETCHING_SHARE = 1 / 4;
 /** The share beyond which reads look up their sizes first. */
 const TIGHT_SHARE = 1 / 8;
-/** Below that share only one in so many reads does, which is enough to notice a burst of large ones before it is sent. */
+/** Below that share, one in so many reads looks up its size. That is enough to notice a burst of large reads. */
 const SAMPLE_READS = 32;
-/** After a large read so many further ones do. */
+/** After a large read, so many further reads look up their sizes. */
 const WARY_READS = 256;
 /** The share that one connection may fill with answers that its client has not read. */
 const CLIENT_SHARE = 1 / 2;
@@ -33,7 +34,7 @@ const CLIENT_SHARE = 1 / 2;
 const OVERDRAFT_FACTOR = 2;
 /** The oldest request may keep this much however low the budget is. It is enough for 100 values of 1 MiB. */
 const OLDEST_BYTES_MAX = 128 * 1024 * 1024;
-/** Nobody tells the budget when a client has read an answer, so it looks this often while reads wait. */
+/** Nobody tells the budget when a client has read a response, so it looks this often while reads wait. */
 const POLL_MS = 10;
 
 export const NO_ROOM: NoRoom = {
@@ -44,7 +45,7 @@ export const NO_ROOM: NoRoom = {
 
 /** A connection that answers its requests in their order. */
 export interface PipelinedClient {
-  /** The bytes of its answers that wait for the client, or for the answers before them. */
+  /** The bytes of its responses that wait for the client, or for the responses before them. */
   readonly writableLength: number;
   /** Whether the client has read all that was sent, and this request's answer is the next one. */
   isWaitingFor(account: Account): boolean;
@@ -78,7 +79,7 @@ export class Claim {
 
   constructor(
     readonly account: Account,
-    /** Lists of the requests that cannot go on before this claim has its room. It gets the place of the oldest of them. */
+    /** The requests that wait for this claim. The claim gets the place of the oldest such request. */
     public blocked?: readonly (readonly { readonly account: Account }[])[] | undefined,
   ) {}
 
@@ -254,11 +255,11 @@ export class ReadBudget {
   constructor(
     private readonly limits: Pick<Limits, "readBytesPendingMax" | "requestsPendingMax">,
     private readonly meter: Pick<Meter, "count">,
-    /** The answers that clients are reading; see `BackPressure`. */
+    /** The responses that clients are reading; see `BackPressure`. */
     private readonly answers: { readonly flowingBytes: number },
   ) {}
 
-  /** Opens the account of a request. The caller closes it when the answer is with `BackPressure`. */
+  /** Opens the account of a request. The caller closes it when the response is with `BackPressure`. */
   open(client?: PipelinedClient): Account {
     return new Account(this, this.nextRank++, client);
   }
@@ -283,7 +284,7 @@ export class ReadBudget {
     this.readsSinceLarge = 0;
   }
 
-  /** Whether the answers that clients are reading fill the budget by themselves. */
+  /** Whether the responses that clients are reading fill the budget by themselves. */
   get isFullOfAnswers(): boolean {
     return this.answers.flowingBytes >= this.limits.readBytesPendingMax;
   }
@@ -300,8 +301,8 @@ export class ReadBudget {
   }
 
   /**
-   * A fetch from this node's own replica ends at once. A large one counts until the end of this turn of the event loop, so
-   * that turns stay short, and other clients are served in between.
+   * A fetch from this node's own replica ends at once. A large one counts until the end of this turn of the event loop,
+   * so that turns stay short, and other clients are served in between.
    */
   endFetch(bytes: number): void {
     if (bytes <= SMALL_BYTES_MAX) this.fetchingBytes -= bytes;
@@ -327,10 +328,10 @@ export class ReadBudget {
   /**
    * Whether a claim may grow. Its own bytes do not count, so that a read which is larger than the budget succeeds.
    *
-   * With a budget of 128 MiB, two MGETs of 100 values of 1 MiB may have 64 MiB each. The budget is then full, and neither
-   * frees a byte before it has all its values. So the older one overdraws, and 164 MiB are in use until it has answered.
-   * An MGET of 200 such values stops at 128 MiB (`OLDEST_BYTES_MAX`). A request whose client does not read counts as
-   * older than nobody, so one request after the other could overdraw. That ends when the others hold 256 MiB
+   * With a budget of 128 MiB, two MGETs of 100 values of 1 MiB may have 64 MiB each. The budget is then full, and
+   * neither frees a byte before it has all its values. So the older one overdraws, and 164 MiB are in use until it has
+   * answered. An MGET of 200 such values stops at 128 MiB (`OLDEST_BYTES_MAX`). A request whose client does not read
+   * counts as older than nobody, so one request after the other could overdraw. That ends when the others hold 256 MiB
    * (`OVERDRAFT_FACTOR`). Nobody overdraws while answers that are being read fill the budget, since those free it soon.
    */
   hasRoom(claim: Claim): boolean {

@@ -17,7 +17,7 @@ export interface ReportSource {
   /** The cluster log (Raft), or undefined if this node keeps none. */
   clusterLog(): ClusterLogApi | undefined;
   owners(bucket: string, key: Uint8Array): reports.OwnersStatus;
-  /** What each owner of a key holds. */
+  /** What each replica of a key holds. */
   replicas(
     request: Pick<ReadRequest, "bucket" | "key" | "sort" | "deadlineMs">,
     done: (replicas: reports.ReplicasReport["replicas"]) => void,

@@ -53,7 +53,7 @@ export class RequestSampler {
   private counters: ReturnType<typeof readCounters>;
   private sinceMs = performance.now();
 
-  /** Begins the first interval. From now until `stop`, the edge reports the duration of each request to this sampler. */
+  /** Begins the first interval. Until `stop`, the edge reports the duration of each request to this sampler. */
   constructor(
     private readonly edge: Pick<Edge, "samplers">,
     private readonly meter: ReadableMeter,

@@ -1,6 +1,6 @@
 /**
- * The buckets of DynamoDB's tables, as the other routes see them. Those may read them and give them a feed. A write would
- * skip the checks of items, and the table's definition decides the rest.
+ * The buckets of DynamoDB's tables, as the other routes see them. Those may read them and give them a feed. A write
+ * would skip the checks of items, and the table's definition decides the rest.
  */
 
 import { Problem } from "../../api/problem.js";

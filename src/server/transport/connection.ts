@@ -16,10 +16,11 @@
  * - Malformed bytes close this connection, and affect no other.
  * - `onClosed` comes last, exactly once.
  */
-import { equalBytes } from "../../util/bytes.js";
+
 import type { Socket } from "node:net";
 import type { Limits } from "../../core/config/limits.js";
 import type { Cancel, Clock } from "../../core/ports.js";
+import { equalBytes } from "../../util/bytes.js";
 import { FrameParser, packFrames, writeFrames } from "../../util/frames.js";
 import type { AcceptedEnd, Handshake, HandshakeEnd, RefusedEnd } from "./handshake.js";
 

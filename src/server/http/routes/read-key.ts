@@ -136,8 +136,8 @@ export function answerRead(exchange: HttpExchange, { request, query }: DecodedGe
 }
 
 /**
- * Answers with the problem of a failure. If a write's condition has failed, `owner` names its key, so that the answer
- * has the ETag of the present value.
+ * Responses with the problem of a failure. If a write's condition has failed, `owner` names its key, so that the
+ * response has the ETag of the present value.
  */
 export function sendFailure(
   edge: HttpEdge,
@@ -185,7 +185,7 @@ function answer(exchange: HttpExchange, read: ReadRequest, outcome: Found, more:
   }
 }
 
-/** The form of an answer, for its ETag; empty for the plain value. */
+/** The form of a response, for its ETag; empty for the plain value. */
 function formOf({ view: { contents }, isMerged }: Found, accept: string | undefined): string {
   const parts: string[] = [];
   if (acceptsEnvelope(accept)) parts.push("envelope");
@@ -207,7 +207,7 @@ function sendStored({ edge, response }: HttpExchange, status: number, headers: s
   sendTogether(edge, response, status, headers, body);
 }
 
-/** A cache may keep an answer and must ask again before it uses it. */
+/** A cache may keep a response and must ask again before it uses it. */
 const REVALIDATE = ["Cache-Control", "no-cache", "X-Content-Type-Options", "nosniff"];
 
 /** A value opened in a browser runs nothing, and other sites' pages cannot embed it. */

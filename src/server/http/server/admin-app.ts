@@ -113,7 +113,7 @@ function problemOfUnserved(edge: HttpEdge, { method, url }: IncomingMessage, err
 }
 
 /**
- * Security headers: the answers are JSON and text, so a browser has to load and to run nothing. There is no HSTS: a
+ * Security headers: the responses are JSON and text, so a browser has to load and to run nothing. There is no HSTS: a
  * browser would then refuse plain HTTP on all ports of this host name, such as localhost.
  */
 function hardening(): ReturnType<typeof helmet> {

@@ -1,9 +1,9 @@
 /**
- * Batching of answers: those of one turn of the event loop are written together, in its check phase.
+ * Batching of responses: those of one turn of the event loop are written together, in its check phase.
  *
- * The loop first polls all sockets, then comes the check phase. To write each answer as soon as it is known would
- * switch between reading and writing for each request. This way the node reads many requests, then writes many answers.
- * A lone answer is not delayed, because the check phase is next.
+ * The loop first polls all sockets, then comes the check phase. To write each response as soon as it is known would
+ * switch between reading and writing for each request. This way the node reads many requests, then writes many
+ * responses. A lone answer is not delayed, because the check phase is next.
  */
 
 import type { BackPressure, BufferedOutput } from "../../edge/back-pressure.js";
@@ -20,7 +20,7 @@ export class AnswerBatch {
 
   constructor(private readonly backPressure: BackPressure) {}
 
-  /** Ends the answer within this turn of the loop. */
+  /** Ends the response within this turn of the loop. */
   end(response: HttpResponse, body: Uint8Array | string | undefined): void {
     if (this.answers.length === 0) setImmediate(() => this.release());
     this.answers.push({ response, body });

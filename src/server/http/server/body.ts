@@ -62,7 +62,7 @@ export function withItems<Parsed>(
 }
 
 /**
- * Reads the whole body, then calls `done` once: with the bytes, or with undefined when no answer is due any more,
+ * Reads the whole body, then calls `done` once: with the bytes, or with undefined when no response is due any more,
  * because the client has left or was refused for sending too much.
  */
 export function readBody(

@@ -1,9 +1,9 @@
 /**
  * The browser guard: protects a node on a developer's machine from pages of other sites.
  *
- * Any page can send requests to a loopback address. It cannot read the answers, because there are no CORS headers,
+ * Any page can send requests to a loopback address. It cannot read the responses, because there are no CORS headers,
  * unless its own host name was made to point here (DNS rebinding). So the `Host` must be one of this node. A page could
- * also change data without reading an answer. So a change must not come from a foreign `Origin`.
+ * also change data without reading a response. So a change must not come from a foreign `Origin`.
  *
  * A client may also name the cluster that it means, as in `Expect: cluster=shop`. A server must refuse an expectation
  * that it does not know, so nodes that cannot check the name do not serve such a request either.

@@ -19,16 +19,16 @@ export function onParseError(edge: HttpEdge, error: ParseError, socket: Socket):
   // The bytes behind the refused ones cause more errors.
   if (socket.writableEnded) return;
   const due = dueAnswer(socket);
-  // The client would take this problem for the answer that is due. That is right only while the body of its request
+  // The client would take this problem for the response that is due. That is right only while the body of its request
   // arrives.
   const mayAnswer = due === undefined || (edge.readingBody.has(due) && !due.headersSent);
-  // A client that has sent nothing may speak Redis' protocol, and would take an answer in HTTP for its first reply.
+  // A client that has sent nothing may speak Redis' protocol, and would take a response in HTTP for its first reply.
   const isSilent = socket.bytesRead === 0;
   if (!socket.writable || error.code === "ECONNRESET" || !mayAnswer || isSilent) socket.destroy();
   else refuseRaw(edge, socket, problemOfParse(error, edge.limits.headerBytesMax));
 }
 
-/** The answer that is due next on a connection. node:http has it under this private name. */
+/** The response that is due next on a connection. node:http has it under this private name. */
 export function dueAnswer(socket: Socket): ServerResponse | undefined {
   return (socket as { _httpMessage?: ServerResponse | null })._httpMessage ?? undefined;
 }
@@ -83,12 +83,12 @@ export function endRaw(edge: HttpEdge, socket: Socket, problem: Problem): void {
   // node:http no longer handles the errors of this socket, and there is one if the client has left.
   socket.on("error", () => {});
   socket.end(`${lines.join("\r\n")}\r\n\r\n${body}`);
-  // To close at once, with bytes unread, would reset the connection before the client sees the answer.
+  // To close at once, with bytes unread, would reset the connection before the client sees the response.
   const timer = setTimeout(() => socket.destroy(), edge.limits.lingerMsMax);
   socket.once("end", () => socket.destroy()).once("close", () => clearTimeout(timer));
 }
 
-/** The pipelined requests of a connection: those behind the answer that is due. */
+/** The pipelined requests of a connection: those behind the response that is due. */
 interface Pipeline {
   readonly answers: Set<ServerResponse>;
   /** The requests that are not begun yet. */
@@ -106,7 +106,7 @@ interface WaitingRequest {
  * Reads run side by side. A request that may change something waits for those before it, and those behind it wait for
  * it: otherwise a read would not see the write that it was sent after.
  *
- * When a connection closes, node:http emits "close" only for the answer that is due. The code that releases what a
+ * When a connection closes, node:http emits "close" only for the response that is due. The code that releases what a
  * request uses (http-admission.ts, routes/events.ts) waits for that event, so it is emitted here for the other answers.
  */
 export class Pipelining {
@@ -126,12 +126,12 @@ export class Pipelining {
   add(request: IncomingMessage, response: ServerResponse, serve: Serve): void {
     if (response.socket !== null) return serve(request, response);
     const { socket } = request;
-    // No answer follows the last one of a connection, such as a stream of events: the request is dropped.
+    // No response follows the last one of a connection, such as a stream of events: the request is dropped.
     if (dueAnswer(socket)?.shouldKeepAlive === false) return void request.resume();
     const pipeline = this.pipelines.get(socket) ?? this.open(socket);
     pipeline.answers.add(response);
     response.once("close", () => pipeline.answers.delete(response));
-    // A change begins only when its answer is due. So it is enough to look at the request whose answer is due now.
+    // A change begins only when its response is due. So it is enough to look at the request whose response is due now.
     const mayBegin = pipeline.waiting.length === 0 && isSafe(request) && isSafe(dueAnswer(socket)?.req);
     if (mayBegin) serve(request, response);
     else this.enqueue(pipeline, request, response, serve);
@@ -152,7 +152,7 @@ export class Pipelining {
   }
 
   /**
-   * Begins the first waiting request, whose answer is due now. If it is a read, the reads right behind it begin too.
+   * Begins the first waiting request, whose response is due now. If it is a read, the reads right behind it begin too.
    */
   private beginNext({ waiting }: Pipeline): void {
     const count = waiting[0]?.isSafe ? waiting.findIndex((each) => !each.isSafe) : 1;

@@ -22,9 +22,9 @@ const MONITORED = /^\/(health\/|metrics(\?|$))/;
 export const DRAINING = new Problem("draining", "this node is stopping and did nothing; use another node");
 
 /**
- * When `connectionsMax` connections are open, requests on further ones are refused by an answer. So a client learns the
- * reason, and a load balancer still gets the node's health. When the spare connections are in use too, new ones are
- * closed without an answer. All refusals are counted, and logged at most once a minute.
+ * When `connectionsMax` connections are open, requests on further ones are refused by a response. So a client learns
+ * the reason, and a load balancer still gets the node's health. When the spare connections are in use too, new ones are
+ * closed without a response. All refusals are counted, and logged at most once a minute.
  *
  * A stopping node must close its idle connections without losing a request. One may be on its way, and its client could
  * not know whether it was served. So the node first sends a 503 (draining) on each idle connection, as RFC 9110 15.5.9
@@ -64,7 +64,7 @@ export class Connections {
     return overloaded(`${this.edge.limits.connectionsMax} connections are open (connectionsMax)`);
   }
 
-  /** Whether this connection ends with its first answer. */
+  /** Whether this connection ends with its first response. */
   isSpare(socket: Socket): boolean {
     return this.spare.has(socket);
   }
@@ -83,8 +83,8 @@ export class Connections {
   }
 
   /**
-   * `closeOpening` closes connections that were not added yet. Those in their TLS handshake may finish it: their clients
-   * may have sent a request already, and learn then that it was not served.
+   * `closeOpening` closes connections that were not added yet. Those in their TLS handshake may finish it: their
+   * clients may have sent a request already, and learn then that it was not served.
    */
   drain(closeOpening: (which: "silent" | "all") => void, onDrained: () => void): void {
     const { drainMsMax, drainNoticeMs } = this.edge.limits;

@@ -1,5 +1,5 @@
 /**
- * A request that came in a frame, and its answer. Both imitate the parts of node:http's objects that the routes for
+ * A request that came in a frame, and its response. Both imitate the parts of node:http's objects that the routes for
  * data use, so that the same routes serve both protocols.
  */
 
@@ -42,8 +42,8 @@ export function sharedHeaders({
 }
 
 /**
- * The headers that routes look for. All requests have them, mostly undefined: V8 finds the fields of objects that have the
- * same ones many times faster.
+ * The headers that routes look for. All requests have them, mostly undefined: V8 finds the fields of objects that have
+ * the same ones many times faster.
  */
 const UNSET: IncomingHttpHeaders = {
   host: undefined,
@@ -80,10 +80,10 @@ const OMITTED: ReadonlySet<string> = new Set([
   "X-Content-Type-Options",
 ]);
 
-/** What an answer needs of its connection. */
+/** What a response needs of its connection. */
 export interface AnswerConnection {
   readonly req: { readonly socket: Socket };
-  /** Bytes of all its answers that the client has not read yet. */
+  /** Bytes of all its responses that the client has not read yet. */
   readonly writableLength: number;
   /** Called once with the encoded answer, or with undefined if the client has left or has cancelled the request. */
   onAnswered(id: number, payload: Uint8Array | undefined): void;
@@ -92,7 +92,7 @@ export interface AnswerConnection {
 export class FramedAnswer {
   destroyed = false;
   writableFinished = false;
-  /** Set to false when the node stops. The answer then says `Connection: close`. */
+  /** Set to false when the node stops. The response then says `Connection: close`. */
   shouldKeepAlive = true;
   statusCode = 0;
   private headers: readonly string[] = [];
@@ -126,7 +126,7 @@ export class FramedAnswer {
     this.close(encodeAnswer(this.id, this.statusCode, headers, body));
   }
 
-  /** Drops the answer, because the client does not wait for it any more. */
+  /** Drops the response, because the client does not wait for it any more. */
   destroy(): void {
     if (!this.destroyed) this.close(undefined);
   }
@@ -143,8 +143,8 @@ export class FramedAnswer {
 }
 
 /**
- * Selects the headers that go into a frame. The answer to HEAD keeps the length, which it is asked for. A value that is
- * too long for a frame is left out: a context may be so long if clients have made up parts of it.
+ * Selects the headers that go into a frame. The response to HEAD keeps the length, which it is asked for. A value that
+ * is too long for a frame is left out: a context may be so long if clients have made up parts of it.
  */
 function sentHeaders(headers: readonly string[], hasBody: boolean): string[] {
   const sent: string[] = [];

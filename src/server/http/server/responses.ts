@@ -1,9 +1,9 @@
 /**
- * Responses: all answers of the HTTP server are sent from here.
+ * Responses: all responses of the HTTP server are sent from here.
  *
  * A refusal is often sent before the request's body has arrived. To close a socket with unread bytes would reset it,
- * and the client would never see the answer. So the whole answer is sent first. Then the rest of the body is read and
- * discarded, up to a limit of time and bytes, and only then does the connection end.
+ * and the client would never see the response. So the whole response is sent first. Then the rest of the body is read
+ * and discarded, up to a limit of time and bytes, and only then does the connection end.
  */
 
 import type { IncomingMessage } from "node:http";
@@ -17,7 +17,7 @@ import type { HttpEdge } from "./http-edge.js";
 
 export const FIRST_STEP = 1;
 
-/** Sends an answer. `headers` are names and values in turn, with Content-Length if there is a body. */
+/** Sends a response. `headers` are names and values in turn, with Content-Length if there is a body. */
 export function send(
   edge: HttpEdge,
   response: HttpResponse,
@@ -30,7 +30,7 @@ export function send(
   edge.backPressure.add(outputOf(response));
 }
 
-/** Sends an answer together with others (`AnswerBatch`). The whole request must have been read. */
+/** Sends a response together with others (`AnswerBatch`). The whole request must have been read. */
 export function sendTogether(
   edge: HttpEdge,
   response: HttpResponse,
@@ -38,12 +38,12 @@ export function sendTogether(
   headers: string[],
   body?: Uint8Array | string,
 ): void {
-  // A connection with frames gathers its answers itself.
+  // A connection with frames gathers its responses itself.
   if (response instanceof FramedAnswer) send(edge, response, status, headers, body);
   else if (begin(edge, response, status, headers)) edge.answerBatch.end(response, body);
 }
 
-/** Writes the head of an answer. Returns false if the client has left. */
+/** Writes the head of a response. Returns false if the client has left. */
 function begin(edge: HttpEdge, response: HttpResponse, status: number, headers: string[]): boolean {
   if (response.destroyed) return false;
   if (edge.draining) response.shouldKeepAlive = false;
@@ -110,7 +110,7 @@ export function refuse(
   else if (!response.destroyed) sendThenClose(edge, request, response, answer, discardBytesMax - readBytes);
 }
 
-/** Sends the whole answer at once, and ends the connection when the rest of the body is discarded. */
+/** Sends the whole response at once, and ends the connection when the rest of the body is discarded. */
 function sendThenClose(
   edge: HttpEdge,
   request: IncomingMessage,

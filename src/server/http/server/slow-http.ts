@@ -1,5 +1,6 @@
 /**
- * Describes slow requests over HTTP and in frames. Their targets are parsed again, so that fast ones need not keep anything.
+ * Describes slow requests over HTTP and in frames. Their targets are parsed again, so that fast ones need not keep
+ * anything.
  */
 import { performance } from "node:perf_hooks";
 import { hasKeysInBody, isBucketName, keyAddress, partitionAddress, splitTarget } from "../../../api/address.js";

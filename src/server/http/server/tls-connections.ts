@@ -46,7 +46,7 @@ export function useTls(
     allowsPlain: edge.config.security.plainHttp === true,
     onPlain: open,
     onSecure: (socket) => {
-      // A client may end its side and still read the answer, as without TLS (`listenToClients` in server.ts).
+      // A client may end its side and still read the response, as without TLS (`listenToClients` in server.ts).
       socket.allowHalfOpen = true;
       open(socket);
     },

@@ -7,7 +7,7 @@ import { describe, test } from "node:test";
 import { Admission, BEAT_MS, PENDING_LEAST, Refusals, type RequestKind } from "../../../src/server/edge/admission.js";
 import { holdMsOf, requestKindOf } from "../../../src/server/http/server/http-exchange.js";
 import { eventually } from "../../eventually.js";
-import { startEdge } from "./harness.js";
+import { startEdge } from "../http/harness.js";
 
 const LIMITS = { admissionWaitMs: 100, refusalHoldMsMax: 500, requestDeadlineMs: 2000, requestsPendingMax: 1000 };
 

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { BucketConfig } from "../../../src/core/config/cluster.js";
 import { BucketMetrics } from "../../../src/server/edge/bucket-metrics.js";
 import { PromMeter } from "../../../src/server/system/meter.js";
-import { configOf, startEdge } from "./harness.js";
+import { configOf, startEdge } from "../http/harness.js";
 
 /** The series of a metric that are not 0, without the bounds of a histogram. */
 function shown(text: string, name: string): string[] {

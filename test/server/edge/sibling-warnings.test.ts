@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { DEFAULT_LIMITS } from "../../../src/core/config/limits.js";
 import { contextUpTo } from "../../../src/core/crdt/causal-context.js";
 import { SiblingWarnings } from "../../../src/server/edge/sibling-warnings.js";
-import { ACTOR, startEdge } from "./harness.js";
+import { ACTOR, startEdge } from "../http/harness.js";
 
 const view = (siblings: number) => ({
   contents: Array.from({ length: siblings }, () => ({ contentType: "text/plain", value: Buffer.from("x") })),

@@ -5,7 +5,7 @@ import { connect, type Socket } from "node:net";
 import { after, before, test } from "node:test";
 import { EMPTY_CONTEXT } from "../../../src/core/crdt/causal-context.js";
 import { eventually } from "../../eventually.js";
-import { startEdge, type TestEdge } from "./harness.js";
+import { startEdge, type TestEdge } from "../http/harness.js";
 
 const MIB = 1024 * 1024;
 /** More than fits into the buffers of two sockets. */
