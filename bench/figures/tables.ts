@@ -191,7 +191,7 @@ function tailTable({ rows }: Saved): string {
 
 export function headlineTail({ rows, measured }: Saved): string {
   const [unhedged, hedged] = rows.filter(({ fault }) => fault === FAULT_TEXTS.stall);
-  if (unhedged === undefined || hedged === undefined) throw new Unfit("tail: no run with a stalled node counts");
+  if (!unhedged?.["p99.9 ms"] || !hedged?.["p99.9 ms"]) throw new Unfit("tail: there are too few reads for a p99.9");
   const [withoutMs, withMs] = [unhedged, hedged].map((row) => roughly(row["p99.9 ms"]));
   return (
     `While ${FAULT_TEXTS.stall}, the slowest read in a thousand takes **${withoutMs} ms** without hedging ` +

@@ -85,6 +85,8 @@ test("the README tells wins, ties and losses, and no figure that does not count"
     "extra reads %": 2.64,
   }));
   assert.match(headlineTail({ ...result, rows: tails }), /180 ms\W+without hedging and \W+58 ms\W+with it, for 2\.6 %/);
+  const short = tails.map((row) => ({ ...row, "p99.9 ms": undefined }));
+  assert.throws(() => headlineTail({ ...result, rows: short }), /too few reads/);
 });
 
 test("refused runs are repeated up to a bound, and counted", async () => {
