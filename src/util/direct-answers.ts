@@ -9,7 +9,8 @@
  * Times are in hundredths of a millisecond. The texts are those of the headers, and an empty one stands for none.
  */
 
-import { asBuffer, MalformedBytes, NO_BYTES, Reader, Writer } from "./bytes.js";
+import { MalformedBytes, NO_BYTES, type Reader, Writer } from "./bytes.js";
+import { decodeMessage, type MessageReader } from "./request-frames.js";
 
 const DIRECT_BIT = 0x8000;
 /** A role or a state is sent as its index, so their order is part of the protocol. */
@@ -47,12 +48,8 @@ const writer = new Writer();
 
 export function encodeDirectAnswer({ id, status, step, contextToken, replicas, value }: DirectAnswer): Uint8Array {
   writer.clear();
-  writer
-    .u32(id)
-    .u16(DIRECT_BIT + status)
-    .u32(step)
-    .short(contextToken)
-    .u16(replicas.length);
+  writer.u32(id).u16(DIRECT_BIT + status);
+  writer.u32(step).short(contextToken).u16(replicas.length);
   for (const { node, role, state, askedMs, ms } of replicas) {
     writer.shortText(node).u8(ROLES.indexOf(role)).u8(STATES.indexOf(state));
     writer.u32(Math.round(100 * askedMs)).u32(ms === undefined ? UNANSWERED : Math.round(100 * ms));
@@ -91,23 +88,13 @@ export class DirectAnswerDecoder {
 
   /** Returns undefined if the bytes are malformed. The body is a view of `payload`. */
   decode(payload: Uint8Array): DecodedDirectAnswer | undefined {
-    try {
-      return this.read(payload);
-    } catch (error) {
-      if (error instanceof MalformedBytes) return undefined;
-      throw error;
-    }
+    return decodeMessage(payload, (reader, id) => this.read(reader, id));
   }
 
-  private read(payload: Uint8Array): DecodedDirectAnswer {
-    const reader = new Reader(payload);
-    const id = reader.u32();
+  private read(reader: MessageReader, id: number): DecodedDirectAnswer {
     const status = reader.u16() - DIRECT_BIT;
     const step = reader.u32();
-    const tokenBytes = reader.u8();
-    const tokenAt = payload.length - reader.remaining;
-    reader.skip(tokenBytes);
-    const context = asBuffer(payload).toString("base64url", tokenAt, tokenAt + tokenBytes);
+    const context = reader.base64url(reader.u8());
 
     const replicas: ReplicaTiming[] = [];
     for (let index = 0, count = reader.u16(); index < count; index++) replicas.push(this.readReplica(reader, index));

@@ -15,7 +15,7 @@
  * takes no more requests on this connection. Texts have one byte a character, as in HTTP.
  */
 
-import { asBuffer, isTextAt, type NativeBuffer, newBytes, putLatin1, putWord, wordAt } from "./bytes.js";
+import { isTextAt, MalformedBytes, newBytes, putLatin1, putWord, Reader, wordAt } from "./bytes.js";
 
 /** The protocol's name in the `Upgrade` header. A changed protocol gets another number. */
 export const REQUEST_FRAMES = "murmur/1";
@@ -148,15 +148,13 @@ export function isKeyedRequest(payload: Uint8Array): boolean {
  * Most requests have the bucket and the query of the one before, which are then taken from `last` without decoding.
  */
 export function decodeKeyedRequest(payload: Uint8Array, last: Omit<KeyedTarget, "key">): KeyedRequest | undefined {
-  const bytes = asBuffer(payload);
-  const method = METHODS[(bytes[4] as number) - KEYED_BIT];
-  const reader = new TextReader(bytes, 5);
-  const bucket = reader.likelyText(reader.u8(), last.bucket);
-  const key = reader.view(reader.u16());
-  const queryText = reader.likelyText(reader.u16(), last.queryText);
-  const headers = reader.headers();
-  if (method === undefined || reader.isMalformed) return undefined;
-  return { id: wordAt(bytes, 0), method, bucket, key, queryText, headers, body: reader.rest() };
+  return decodeMessage(payload, (reader, id) => {
+    const method = reader.entryOf(METHODS, reader.u8() - KEYED_BIT);
+    const bucket = reader.latin1(reader.u8(), last.bucket);
+    const key = reader.raw(reader.u16());
+    const queryText = reader.latin1(reader.u16(), last.queryText);
+    return { id, method, bucket, key, queryText, headers: reader.headers(), body: reader.body() };
+  });
 }
 
 /** The length of an encoded request. */
@@ -174,14 +172,10 @@ export function encodeAnswer(id: number, status: number, headers: readonly strin
 
 /** Decodes a request, or returns undefined if the bytes are malformed. The body is a view of `payload`. */
 export function decodeRequest(payload: Uint8Array): RequestMessage | undefined {
-  const bytes = asBuffer(payload);
-  if (bytes.length < 8) return undefined;
-  const method = METHODS[bytes[4] as number];
-  const reader = new TextReader(bytes, 5);
-  const path = reader.text(reader.u16());
-  const headers = reader.headers();
-  if (method === undefined || reader.isMalformed) return undefined;
-  return { id: wordAt(bytes, 0), method, path, headers, body: reader.rest() };
+  return decodeMessage(payload, (reader, id) => {
+    const method = reader.entryOf(METHODS, reader.u8());
+    return { id, method, path: reader.latin1(reader.u16()), headers: reader.headers(), body: reader.body() };
+  });
 }
 
 /** The ids of the requests that these messages cancel. Undefined if there is none, which is the usual case. */
@@ -197,12 +191,9 @@ export function cancelledIn(payloads: readonly Uint8Array[]): Set<number> | unde
 
 /** Decodes a response, or returns undefined if the bytes are malformed. The body is a view of `payload`. */
 export function decodeAnswer(payload: Uint8Array): AnswerMessage | undefined {
-  const bytes = asBuffer(payload);
-  if (bytes.length < 7) return undefined;
-  const reader = new TextReader(bytes, 6);
-  const headers = reader.headers();
-  if (reader.isMalformed) return undefined;
-  return { id: wordAt(bytes, 0), status: bytes.readUInt16BE(4), headers, body: reader.rest() };
+  return decodeMessage(payload, (reader, id) => {
+    return { id, status: reader.u16(), headers: reader.headers(), body: reader.body() };
+  });
 }
 
 function headerBytes(headers: readonly string[]): number {
@@ -248,59 +239,46 @@ function numberOf(name: string): number {
   return number;
 }
 
-/** Reads texts one after the other. Behind the end it reads empty ones, and notes that the message is malformed. */
-class TextReader {
-  isMalformed = false;
+/** Reads the id, with which every message begins, and then calls `read`. Returns undefined for malformed bytes. */
+export function decodeMessage<T>(payload: Uint8Array, read: (reader: MessageReader, id: number) => T): T | undefined {
+  const reader = new MessageReader(payload);
+  try {
+    return read(reader, reader.u32());
+  } catch (error) {
+    if (error instanceof MalformedBytes) return undefined;
+    throw error;
+  }
+}
 
-  constructor(
-    private readonly bytes: NativeBuffer,
-    private at: number,
-  ) {}
-
-  u8(): number {
-    if (this.at >= this.bytes.length) this.isMalformed = true;
-    return this.bytes[this.at++] ?? 0;
+export class MessageReader extends Reader {
+  entryOf(names: readonly string[], number: number): string {
+    const name = names[number];
+    if (name === undefined) throw new MalformedBytes("an unknown method or header");
+    return name;
   }
 
-  u16(): number {
-    return this.u8() * 256 + this.u8();
+  /** Returns `likely` itself if the bytes are that text, which saves a new string. */
+  latin1(length: number, likely = ""): string {
+    const start = this.take(length);
+    return isTextAt(this.buffer, start, this.offset, likely) ? likely : this.buffer.latin1Slice(start, this.offset);
   }
 
-  text(length: number): string {
-    const start = this.at;
-    this.at += length;
-    if (this.at > this.bytes.length) this.isMalformed = true;
-    return this.isMalformed ? "" : this.bytes.latin1Slice(start, this.at);
-  }
-
-  likelyText(length: number, likely: string): string {
-    if (!isTextAt(this.bytes, this.at, this.at + length, likely)) return this.text(length);
-    this.at += length;
-    return likely;
-  }
-
-  view(length: number): Uint8Array {
-    this.at += length;
-    if (this.at > this.bytes.length) this.isMalformed = true;
-    return this.bytes.subarray(this.at - length, this.at);
-  }
-
-  rest(): Uint8Array {
-    return this.at === this.bytes.length ? NO_BUFFER : this.bytes.subarray(this.at);
+  base64url(length: number): string {
+    return this.buffer.toString("base64url", this.take(length), this.offset);
   }
 
   /** As in HTTP, names may have any case, and the values of a header that comes several times are joined. */
   headers(): HeaderValues {
     const headers: HeaderValues = {};
-    for (let left = this.u8(); left > 0 && !this.isMalformed; left--) {
-      const number = this.u8();
-      const name = number === 0 ? this.text(this.u8()).toLowerCase() : HEADERS[number];
-      if (name === undefined) this.isMalformed = true;
-      else {
-        const value = this.text(this.u16());
-        headers[name] = Object.hasOwn(headers, name) ? `${headers[name]}, ${value}` : value;
-      }
+    for (let left = this.u8(); left > 0; left--) {
+      const name = this.entryOf(HEADERS, this.u8()) || this.latin1(this.u8()).toLowerCase();
+      const value = this.latin1(this.u16());
+      headers[name] = Object.hasOwn(headers, name) ? `${headers[name]}, ${value}` : value;
     }
     return headers;
+  }
+
+  body(): Uint8Array {
+    return this.remaining === 0 ? NO_BUFFER : this.rest();
   }
 }

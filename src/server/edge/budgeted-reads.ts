@@ -179,12 +179,12 @@ export function budgetedMergers(mergers: Mergers, budget: ReadBudget): Mergers {
 }
 
 /** The read of one key. It is a class, because it lies on the hot path. */
-class KeyPlan implements FetchPlan<ReadOutcome> {
-  private readonly step: number;
+export class KeyPlan implements FetchPlan<ReadOutcome> {
+  protected readonly step: number;
 
   constructor(
-    private readonly node: NodeApi,
-    private readonly request: ReadRequest,
+    protected readonly node: NodeApi,
+    protected readonly request: ReadRequest,
   ) {
     this.step = request.checkedAtStep ?? node.step;
   }
@@ -198,7 +198,7 @@ class KeyPlan implements FetchPlan<ReadOutcome> {
   }
 
   sizeOf(outcome: ReadOutcome): number | undefined {
-    return sizeOfRead(outcome);
+    return outcome.ok ? bytesOfView(outcome.view) : undefined;
   }
 
   refused(): Failed {
@@ -211,7 +211,7 @@ function within<Request extends Timed>(request: Request, allowance: Allowance, w
 }
 
 /** Like `within`, but names each field, because V8 adds fields to a copy slowly. */
-function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number, step: number): ReadRequest {
+export function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number, step: number): ReadRequest {
   const { bucket, key, sort, level, hedge, readRepair, isInParts, lateNode, seen } = request;
   const deadlineMs = timeLeftMs(request.deadlineMs, waitedMs);
   return {
@@ -232,10 +232,6 @@ function readWithin(request: ReadRequest, allowance: Allowance, waitedMs: number
 
 export function noRoom(level: ReadRequest["level"] = "QUORUM"): Failed {
   return { ok: false, failure: failureBeforeSending(NO_ROOM.kind, level, NO_ROOM.detail) };
-}
-
-export function sizeOfRead(outcome: ReadOutcome): number | undefined {
-  return outcome.ok ? bytesOfView(outcome.view) : undefined;
 }
 
 export function sizeOfViews(outcome: ReadTogetherOutcome): number | undefined {

@@ -22,7 +22,8 @@ import type {
 import type { ListOutcome, ListPosition } from "../../core/coordinator/list.js";
 import { entryNameOf } from "../../core/crdt/encoding.js";
 import type { View } from "../../core/crdt/lattice.js";
-import { noRoom, sizeOfRead, sizeOfViews } from "../edge/budgeted-reads.js";
+import type { NodeApi } from "../../core/node/node-api.js";
+import { KeyPlan, noRoom, readWithin, sizeOfViews } from "../edge/budgeted-reads.js";
 import type { Edge } from "../edge/edge.js";
 import type { ConflictErrors } from "../edge/queues/conflict-retries.js";
 import { Claim, type FetchPlan } from "../edge/read-budget.js";
@@ -90,54 +91,29 @@ class Batcher<Request, Outcome> {
 }
 
 /** The read of one key. Each attempt has the whole deadline. */
-class KeyPlan implements FetchPlan<ReadOutcome> {
+class BatchedKeyPlan extends KeyPlan {
   constructor(
     private readonly edge: Edge,
     private readonly reads: Batcher<ReadRequest, ReadOutcome>,
-    private readonly target: Target,
-    private readonly level: Level,
-  ) {}
+    request: ReadRequest,
+  ) {
+    super(edge.node, request);
+  }
 
-  get waitMs(): number {
+  override get waitMs(): number {
     return roomWaitMs(this.edge.limits);
   }
 
-  run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
-    const { edge, level } = this;
-    const {
-      bucket,
-      key,
-      checkedAtStep,
-      settings: { hedge },
-    } = this.target;
-    const deadlineMs = edge.limits.requestDeadlineMs;
-    const request = {
-      bucket,
-      key,
-      level,
-      deadlineMs,
-      hedge,
-      readRepair: true,
-      isInParts: true,
-      allowance,
-      checkedAtStep,
-    };
+  override run(allowance: Allowance, waitedMs: number, done: (outcome: ReadOutcome) => void): void {
+    const request = readWithin(this.request, allowance, 0, this.step);
     // Values that have waited for room would overfill a batch.
-    if (waitedMs > 0) return edge.node.read(request, done);
+    if (waitedMs > 0) return this.node.read(request, done);
     this.reads.add(request, (outcome) => {
       if (outcome.ok || outcome.failure.kind !== "too-large") return done(outcome);
       // The value had no room beside the others of its batch.
       allowance.drop();
-      edge.node.read(request, done);
+      this.node.read(request, done);
     });
-  }
-
-  sizeOf(outcome: ReadOutcome): number | undefined {
-    return sizeOfRead(outcome);
-  }
-
-  refused(): ReadOutcome {
-    return noRoom(this.level);
   }
 }
 
@@ -174,14 +150,18 @@ export class NodeRequests {
   /** Reads a key. Its value counts toward `claim`; a caller that drops the value at once needs none. */
   async read(target: Target, level: Level, claim?: Claim): Promise<View> {
     const { edge } = this;
-    const { bucket } = target;
-    const startedMs = performance.now();
+    const { bucket, key, checkedAtStep } = target;
+    const { hedge } = target.settings;
+    const deadlineMs = edge.limits.requestDeadlineMs;
+    const request = { bucket, key, level, deadlineMs, hedge, readRepair: true, isInParts: true, checkedAtStep };
+
     const paying = claim ?? new Claim(edge.readBudget.open());
-    const outcome = await new Promise<ReadOutcome>((done) =>
-      paying.fetch(new KeyPlan(edge, this.reads, target, level), done),
-    );
-    if (claim === undefined) paying.account.close();
-    edge.record("read", bucket, level, outcome, startedMs);
+    const fetch: NodeApi["read"] = (asked, done) =>
+      paying.fetch(new BatchedKeyPlan(edge, this.reads, asked), (outcome) => {
+        if (claim === undefined) paying.account.close();
+        done(outcome);
+      });
+    const outcome = await new Promise<ReadOutcome>((done, fail) => edge.read(request, done, { fail }, fetch));
     if (!outcome.ok) throw new FailureRefusal(outcome.failure);
     return outcome.view;
   }

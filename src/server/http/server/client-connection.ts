@@ -107,7 +107,7 @@ interface WaitingRequest {
  * it: otherwise a read would not see the write that it was sent after.
  *
  * When a connection closes, node:http emits "close" only for the response that is due. The code that releases what a
- * request uses (http-admission.ts, routes/events.ts) waits for that event, so it is emitted here for the other answers.
+ * request uses (slow-http.ts, routes/events.ts) waits for that event, so it is emitted here for the other answers.
  */
 export class Pipelining {
   private readonly pipelines = new WeakMap<Socket, Pipeline>();
