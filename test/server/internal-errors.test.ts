@@ -72,6 +72,13 @@ test("over HTTP and in frames the outcome is unknown, and the request gives back
   assert.deepEqual([await metric("murmur_requests_pending"), await metric("murmur_body_bytes_pending")], [0, 0]);
 });
 
+test("a request that fails before the node has begun it gives back its room too", async (context) => {
+  for (const method of ["read", "write", "list"] as const) context.mock.method(Node.prototype, method, bug);
+  await assertAllFail(REQUESTS.slice(0, 4));
+  context.mock.restoreAll();
+  assert.deepEqual([await metric("murmur_requests_pending"), await metric("murmur_body_bytes_pending")], [0, 0]);
+});
+
 test("a Redis command fails, and its connection and its key go on", async (context) => {
   const client = await RawClient.to(node.port);
   context.after(() => client.socket.destroy());

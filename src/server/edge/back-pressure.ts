@@ -31,7 +31,7 @@ interface Progress {
  *
  * Responses that are being read count toward the budget of reads (read-budget.ts), so a node fetches no faster than its
  * clients read. Those of stalled clients do not, or one such client would stop all large reads. Instead, all unread
- * answers together have a limit. Beyond it, connections are closed: the stalled ones first, and among those the one
+ * responses together have a limit. Beyond it, connections are closed: the stalled ones first, and among those the one
  * with the oldest response. That client may connect again.
  */
 export class BackPressure {

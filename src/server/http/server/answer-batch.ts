@@ -3,7 +3,7 @@
  *
  * The loop first polls all sockets, then comes the check phase. To write each response as soon as it is known would
  * switch between reading and writing for each request. This way the node reads many requests, then writes many
- * responses. A lone answer is not delayed, because the check phase is next.
+ * responses. A lone response is not delayed, because the check phase is next.
  */
 
 import type { BackPressure, BufferedOutput } from "../../edge/back-pressure.js";
