@@ -24,7 +24,12 @@ const svg = ref()
 
 async function draw() {
   const mermaid = await loadMermaid()
-  mermaid.initialize({ startOnLoad: false, suppressErrorRendering: true, theme: isDark.value ? 'dark' : 'neutral' })
+  mermaid.initialize({
+    startOnLoad: false,
+    suppressErrorRendering: true,
+    fontFamily: 'Inter, sans-serif',
+    theme: isDark.value ? 'dark' : 'neutral',
+  })
   svg.value = (await mermaid.render(`diagram-${drawings++}`, props.source)).svg
 }
 
