@@ -60,7 +60,8 @@ test("docs/reference/client.md shows a method with the options that it inherits,
 });
 
 test("a default that docs/reference/configuration.md names is what a file without that key gets", () => {
-  const text = "{ cluster: demo, nodes: [{ id: n1, host: 127.0.0.1, http: 1, peer: 2 }], buckets: { NAME: {} } }";
+  const text =
+    "{ cluster: demo, nodes: [{ id: n1, host: 127.0.0.1, http: 1, peer: 2 }], buckets: { NAME: {} }, archive: { folder: archive } }";
   const effectOf = (file: string): unknown => {
     const config = parseClusterFile(file, "cluster.yaml");
     assert.ok(!Array.isArray(config), file);
