@@ -95,12 +95,12 @@ export const COVERAGE = {
     drawn: [
       ...["get", "put", "delete", "create", "compareAndSet", "update", "add", "editSet", "editMap", "batch"],
       ...["transact", "transaction", "eachCell", "clearCells", "deleteAllCells", "eachKey", "index", "changes"],
-      ...["getMany", "session"],
+      ...["getMany", "session", "has", "field"],
       ...["createBucket", "alterBucket", "dropBucket", "createIndex", "dropIndex"],
     ],
     readOnly: `
-      bucket, describeBucket, listBuckets, listIndexes, stats, close, name, exists, count, elements, fields, has,
-      size, field, keys, entries, range, countCells, watch, ready`,
+      bucket, describeBucket, listBuckets, listIndexes, stats, close, name, exists, count, elements, fields,
+      size, keys, entries, range, countCells, watch, ready`,
     excused: {
       "it sends the same request as a method that is drawn": "addMany, addTo, removeFrom, deleteCells",
       [LOCKS]: "lock, lead",
@@ -115,7 +115,9 @@ export const COVERAGE = {
       "INCRBY",
       "HSET",
       "HDEL",
+      "HGET",
       "HGETALL",
+      "SISMEMBER",
       "SADD",
       "SREM",
       "SMEMBERS",
@@ -126,7 +128,7 @@ export const COVERAGE = {
     ],
     readOnly: `
       GETRANGE, MGET, STRLEN, SUBSTR, EXISTS, EXPIRETIME, PEXPIRETIME, PTTL, TOUCH, TTL, TYPE, DBSIZE, KEYS, SCAN, HEXISTS,
-      HGET, HKEYS, HLEN, HMGET, HRANDFIELD, HSCAN, HSTRLEN, HVALS, SCARD, SISMEMBER, SMISMEMBER, SRANDMEMBER, SSCAN, ZCARD,
+      HKEYS, HLEN, HMGET, HRANDFIELD, HSCAN, HSTRLEN, HVALS, SCARD, SMISMEMBER, SRANDMEMBER, SSCAN, ZCARD,
       ZCOUNT, ZLEXCOUNT, ZMSCORE, ZRANDMEMBER, ZRANGE, ZRANGEBYLEX, ZRANGEBYSCORE, ZRANK, ZREVRANGE, ZREVRANGEBYLEX,
       ZREVRANGEBYSCORE, ZREVRANK, ZSCAN, ZSCORE, SDIFF, SINTER, SINTERCARD, SUNION, ZDIFF, ZINTER, ZINTERCARD, ZUNION,
       EVAL_RO, EVALSHA_RO, PUBSUB, COMMAND, CONFIG, ECHO, INFO, PING, ROLE, SENTINEL, TIME, WAIT`,

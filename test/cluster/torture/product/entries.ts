@@ -5,6 +5,7 @@
  * which meets another type after a drop cannot be taken for a write of that type. Keys of Redis' clients have the name of
  * their bucket and a colon before it.
  */
+import { DEFAULT_LIMITS } from "../../../../src/core/config/limits.js";
 import { type Entries, type Entry, NEVER } from "./model.js";
 
 export const LETTERS = { register: "r", row: "w", counter: "c", set: "s", map: "m" } as const;
@@ -43,6 +44,17 @@ export interface Told {
 
 export function slotOf(key: string, part?: string): string {
   return part === undefined ? `${key}/` : `${key}/${part}/`;
+}
+
+/** Nodes cache only large collections, so these elements and fields are stored under names of the greatest length. */
+const LONG_PARTS = ["c", "d"];
+
+export function storedNameOf(part: string): string {
+  return LONG_PARTS.includes(part) ? part.repeat(DEFAULT_LIMITS.elementBytesMax) : part;
+}
+
+function partNamed(name: string): string {
+  return LONG_PARTS.find((part) => storedNameOf(part) === name) ?? name;
 }
 
 export function letterOf(keyOrSlot: string): string {
@@ -115,9 +127,9 @@ function partsOf({ key, sort }: Item, value: unknown): (readonly [part: string |
     case LETTERS.counter:
       return [...Number(value).toString(2)].reverse().flatMap((bit, at) => (bit === "0" ? [] : [[`${at}`, PRESENT]]));
     case LETTERS.set:
-      return (value as string[]).map((element) => [element, PRESENT]);
+      return (value as string[]).map((element) => [partNamed(element), PRESENT]);
     case LETTERS.map:
-      return Object.entries(value as object).map(([field, id]) => [field, Number(id)]);
+      return Object.entries(value as object).map(([field, id]) => [partNamed(field), Number(id)]);
     default: {
       const { id = value } = value as { readonly id?: unknown };
       // DynamoDB's API says the type of each attribute.

@@ -45,6 +45,8 @@ export interface Change extends Place {
   readonly value: number | undefined;
 }
 
+type Element = Omit<Change, "value">;
+
 export type Way<Wish, Result = unknown> = (doors: Doors, wish: Wish) => Promise<Result>;
 
 export interface Ways {
@@ -55,6 +57,7 @@ export interface Ways {
   readonly change?: readonly Way<Change>[];
   readonly remove: readonly Way<Place>[];
   readonly read: readonly Way<Place, Item[]>[];
+  readonly readElement?: Way<Element, Item[]>;
   /** These two are about all cells of a row. */
   readonly clear?: readonly Way<Place>[];
   readonly range?: readonly Way<Place, Item[]>[];
@@ -95,6 +98,17 @@ function changeIn(
   return shape === "set" ? bucket.editSet(key, opOf(change) as object) : bucket.editMap(key, opOf(change) as object);
 }
 
+/** `found` says whether a set has the element, or is the value of the field. */
+function itemsOfElement({ key, shape, part }: Element, found: unknown): Item[] {
+  if (shape === "set") return found ? [{ key, value: [part] }] : [];
+  return found === undefined || found === null ? [] : [{ key, value: { [part]: found } }];
+}
+
+async function elementIn(bucket: Pick<Bucket, "has" | "field">, element: Element): Promise<Item[]> {
+  const { key, shape, part } = element;
+  return itemsOfElement(element, await (shape === "set" ? bucket.has(key, part) : bucket.field(key, part)));
+}
+
 function expectWritten({ writes }: BatchResult): void {
   for (const write of writes) if (!write.ok) throw write.error;
 }
@@ -104,6 +118,10 @@ function expectMet(isMet: boolean): void {
 }
 
 const CLIENT: Ways = {
+  readElement: (doors, element) =>
+    doors.client(element.shape === "set" ? "has" : "field", (db) =>
+      elementIn(db.bucket(element.bucket, levelsOf(element)), element),
+    ),
   put: [
     (doors, { bucket, key, sort, id, ttl, consistency }) =>
       doors.client("put", (db) => db.bucket(bucket).put(key, documentOf(id), { sort, ttl, consistency })),
@@ -190,6 +208,7 @@ function inSession<Result>(
 }
 
 const SESSION: Ways = {
+  readElement: (doors, element) => inSession(doors, element, (bucket) => elementIn(bucket, element)),
   put: [
     (doors, put) =>
       inSession(doors, put, (bucket) => bucket.put(put.key, documentOf(put.id), { sort: put.sort, ttl: put.ttl })),
@@ -320,6 +339,11 @@ function redisLevel(level: Level | "default" = "default") {
 }
 
 const REDIS: Ways = {
+  async readElement(doors, element) {
+    const { key, shape, part, consistency } = element;
+    const found = await doors.redis(redisLevel(consistency), [shape === "set" ? "SISMEMBER" : "HGET", key, part]);
+    return itemsOfElement(element, found);
+  },
   put: [
     (doors, put) => doors.redis(redisLevel(put.consistency), redisSet(put)),
     (doors, put) => doors.redis(redisLevel(put.consistency), ["MULTI"], redisSet(put), ["EXEC"]),

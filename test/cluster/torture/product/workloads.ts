@@ -13,7 +13,17 @@ import { MurmurError } from "../../../../src/client/client.js";
 import { below, happens, pick, type Random, SeededRandom } from "../../../../src/util/seeded-random.js";
 import { type Bucket, type BucketKind, hasValues, kindOf, msOf, TTLS, traitsOf } from "./buckets.js";
 import type { Doors } from "./doors.js";
-import { BRIEF, COUNTER_BITS, documentOf, LETTERS, PRESENT, type Shape, slotOf } from "./entries.js";
+import {
+  BRIEF,
+  COUNTER_BITS,
+  documentOf,
+  type Item,
+  LETTERS,
+  PRESENT,
+  type Shape,
+  slotOf,
+  storedNameOf,
+} from "./entries.js";
 import { drawLevel, type Level, type Strength, strengthOf } from "./levels.js";
 import { Mirror } from "./mirror.js";
 import { type Effect, nowMs, type Terms } from "./model.js";
@@ -52,7 +62,7 @@ const WEAK_KEYS = 3;
 const WEAKLY_REMOVED: readonly BucketKind[] = ["register", "row", "set"];
 const PARTS = ["a", "b", "c", "d"];
 const BRIEF_TTL = "3s";
-const SHARES = { read: 0.3, remove: 0.12, transact: 0.35, wholeRow: 0.3, ownTtl: 0.3, brief: 0.05 };
+const SHARES = { read: 0.3, remove: 0.12, transact: 0.35, wholeRow: 0.3, element: 0.6, ownTtl: 0.3, brief: 0.05 };
 const CALLER_SHARES = { atLaggard: 0.25, pinned: 0.7, newVisitor: 0.03, levelInSession: 0.2 };
 const BURST_CALLERS: Readonly<Partial<Record<Workload, number>>> = {
   client: 32,
@@ -267,12 +277,17 @@ export class Workloads {
 
   private async read(turn: Turn, shape: Shape, drawn: Place): Promise<void> {
     const { workload, bucket, doors, random } = turn;
-    const { read, range } = waysOf(workload);
+    const { read, range, readElement } = waysOf(workload);
     const isRange =
       shape === "row" && range !== undefined && turn.visitor?.remember !== "all" && happens(random, SHARES.wholeRow);
     const place = { ...drawn, consistency: readLevelOf(turn), ...(isRange && { sort: undefined }) };
-    const way = pick(random, isRange ? range : read);
-    const scope = slotOf(place.key, place.sort);
+    const isOfElement = (shape === "set" || shape === "map") && readElement && happens(random, SHARES.element);
+    const part = isOfElement ? pick(random, PARTS) : undefined;
+    const way: Way<Place, Item[]> =
+      readElement && part
+        ? () => readElement(doors, { ...place, shape, part: storedNameOf(part) })
+        : pick(random, isRange ? range : read);
+    const scope = slotOf(place.key, part ?? place.sort);
     const terms = termsOf(turn, place.consistency, isRange ? "list" : "read");
     const check = `read at ${terms.strength}${terms.session ? " in a session" : ""}`;
     this.site.note(`${doors.who} reads ${bucket.name} ${scope} at ${place.consistency ?? "its default"}`);
@@ -305,7 +320,7 @@ export class Workloads {
       const part = pick(random, PARTS);
       const value = isRemoval ? undefined : shape === "set" ? PRESENT : this.site.nextId();
       const effect = { scope: slotOf(key, part), ...(value !== undefined && { value }), ttlMs: "any" } as const;
-      return this.apply(turn, change, { ...place, shape, part, value }, [[bucket, effect]]);
+      return this.apply(turn, change, { ...place, shape, part: storedNameOf(part), value }, [[bucket, effect]]);
     }
     const first = this.putOf(turn, place);
     const partners = this.partnersOf(turn);
