@@ -49,7 +49,7 @@ export interface UpdateApplierParts {
   readonly isAlive: (node: NodeId) => boolean;
   readonly hybridClock: HybridClock;
   readonly entryAges: EntryAges;
-  readonly collections: Pick<CollectionCache, "stateOf">;
+  readonly collections: Pick<CollectionCache, "stateOf" | "prepare">;
   readonly replica: Pick<Replica, "isOwnAndReady" | "hasRoomFor" | "latestRow" | "commit" | "hasShapeOfBucket">;
   /** Why this node must not stamp now; undefined when it may. */
   readonly stampRefusal: () => string | undefined;
@@ -185,8 +185,8 @@ class RowUpdate {
     const { after, seen } = changed;
     // Not bottom: it contains the stamp of this update.
     const state = after.bytes;
-    // With the new state in the cache, the next read need not fetch it from the other replicas.
-    this.parts.collections.stateOf(request.row, lattice, state);
+    // The next read or update of a large collection then finds its index ready.
+    this.parts.collections.prepare(request.row, lattice, state);
     this.checkSize(after, state.length);
     const answered = lattice.answersTo?.(base.state.state, change);
     if (answered?.hasLost) this.parts.world.meter.count("murmur_lost_updates_total", { kind: "type" });

@@ -4,17 +4,18 @@
  *
  * - The *recent* state is the last one that this node has met, as a replica or as a coordinator. It is used only in place
  *   of equal bytes or an equal digest, so it cannot become stale.
- * - The *durable* state was read from this node's disk, and stands in for the disk until the row changes. Only reads of
+ * - The *durable* state was read from this node's disk or committed to it, and stands in for the disk. Only reads of
  *   parts use it. Writes, repair and feeds read the disk, so that memory hides no damage from them.
  */
 
 import { asBuffer, bytesToMapKey, equalBytes } from "../../util/bytes.js";
+import { DIGEST_BYTES } from "../../util/hash.js";
 import { KIB, MIB, MINUTE_MS } from "../config/limit.js";
 import { StateInBytes } from "../crdt/partial-decoding.js";
 import type { AnyLattice } from "../crdt/registry.js";
 import type { Clock } from "../ports.js";
 import type { TreeWatcher } from "./merkle/tree.js";
-import { bucketOfRow, rowDigest } from "./rows.js";
+import { bucketOfRow, digestOfRecord, rowDigest } from "./rows.js";
 
 export interface CacheBounds {
   /** Smaller collections are not cached. */
@@ -35,6 +36,10 @@ class CachedState {
   constructor(lattice: AnyLattice, bytes: Uint8Array) {
     // A view would keep its whole frame in memory.
     this.value = StateInBytes.of(lattice, asBuffer(new Uint8Array(bytes)));
+  }
+
+  takeDigestOf(record: Uint8Array): void {
+    this.knownDigest = new Uint8Array(digestOfRecord(record));
   }
 
   /** The digest of the record that has this state. `row` is the state's own row. */
@@ -74,6 +79,11 @@ export class CollectionCache implements TreeWatcher {
     return recent.value;
   }
 
+  /** Caches and decodes a new state, if it is a large collection. */
+  prepare(row: Uint8Array, lattice: AnyLattice, bytes: Uint8Array): void {
+    if (this.isCacheable(lattice, bytes)) void this.stateOf(row, lattice, bytes).state;
+  }
+
   /** The state that the replicas of a row probably have. */
   expected(row: Uint8Array): CachedState | undefined {
     const cached = this.use(row);
@@ -97,7 +107,10 @@ export class CollectionCache implements TreeWatcher {
   onChange(row: Uint8Array, _before: Uint8Array | undefined, after: Uint8Array | undefined): void {
     if (after === undefined) return this.forget(row);
     const cached = this.use(row);
-    if (cached !== undefined) this.put(row, { ...cached, durable: undefined });
+    if (cached === undefined) return;
+    const durable = stateWith(cached, after.subarray(DIGEST_BYTES));
+    durable?.takeDigestOf(after);
+    this.put(row, { ...cached, durable, verifiedMs: this.clock.nowMs() });
   }
 
   /** Empties the cache, because rows were lost or replaced in ways that `onChange` does not report. */

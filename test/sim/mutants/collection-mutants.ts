@@ -38,7 +38,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   mutant(
     "changed-kept",
     "the cache keeps the state that a commit has replaced",
-    { file: CACHE, find: "{ ...cached, durable: undefined }", replace: "cached" },
+    { file: CACHE, find: "{ ...cached, durable,", replace: "{ ...cached," },
     "the read after it",
   ),
 ];
