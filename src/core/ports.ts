@@ -85,6 +85,7 @@ export const ABILITIES = [
   "holdings", // reports of what a node holds of a bucket, and connections in spite of disputed buckets
   "id-pages", // pages with the older ids of busy agreed cells (core/crdt/id-page.ts)
   "indexes", // secondary indexes
+  "last-proposer", // coordinators that follow the last proposer of a key (core/agreement/last-proposers.ts)
   "log", // core/rpc/log-messages.ts
   "long-settings", // settings that follow the facts of a handshake, because they do not fit beside them
   "pubsub", // core/rpc/pubsub-messages.ts

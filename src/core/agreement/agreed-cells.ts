@@ -8,7 +8,7 @@
 
 import { bytesToMapKey } from "../../util/bytes.js";
 import { TransientMap, TransientSet } from "../../util/transient-map.js";
-import type { CoordinatorParts } from "../coordinator/coordinator.js";
+import type { CoordinatorParts, ProposerChoice } from "../coordinator/coordinator.js";
 import { agreed } from "../crdt/agreed.js";
 import type { Slot } from "../crdt/slot.js";
 import type { Cancel } from "../ports.js";
@@ -25,7 +25,7 @@ const BATCH_MAX = 1000;
 const PROMISED_MAX = 10_000;
 const PROMISED_BYTES_MAX = 16 * 1024 * 1024;
 /** How long a promised ballot is kept. An older one will soon be below the floor of its owners. */
-const PROMISED_MS_MAX = 30_000;
+export const PROMISED_MS_MAX = 30_000;
 /** While so many proposers run, further ones look up the size of their cell. */
 const RUNNING_FEW = 8;
 const SMALL_BYTES_MAX = 16 * 1024;
@@ -37,6 +37,7 @@ const RUNNING_BYTES_MAX = 8 * 1024 * 1024;
 const STOPPING = "this node is stopping";
 
 export interface AgreedCellsParts extends ProposalParts, Pick<CoordinatorParts, "storedBytesOf"> {
+  readonly lastProposers: Pick<ProposerChoice, "isOutbid">;
   /** Runs a step later in this turn; see turn.ts. */
   readonly later: (step: () => void) => void;
 }
@@ -134,6 +135,11 @@ export class AgreedCells {
       for (const { reply } of queue) reply(notMade("failed", STOPPING));
       return;
     }
+
+    // An outbid promise would cost a round, and requests would be parked behind a slot that others have freed since.
+    const kept = this.promised.get(name);
+    if (kept !== undefined && this.parts.lastProposers.isOutbid(row, kept.ballot)) this.takePromised(name);
+
     const inTime = queue.filter(({ untilMs }) => untilMs > nowMs);
     const slot = inTime.every(freesSlot) ? undefined : this.knownSlotOf(name);
     const parked = slot === undefined ? undefined : new Set(parkedAmong(inTime, slot, nowMs));

@@ -49,7 +49,7 @@ export function findId(state: Agreed, list: IdList, id: ChangeId, { pages }: Jud
  * How many ids of a cell are kept for as long as `idKeptMs`; beyond that, an id is kept only while its request may
  * still be repeated. A busy cell moves those into pages (id-pages.ts), because each change writes its state again.
  */
-export const OLD_IDS_MAX = 100;
+export const OLD_IDS_MAX = 16;
 
 /** For how long after a single write its id must be found. */
 export function idNeededMs({ requestDeadlineMsMax, idKeptMs }: Limits): number {

@@ -5,7 +5,7 @@
  * decided, it is the answer. That costs what any QUORUM read costs, and it is linearizable. Otherwise a change is under way
  * or was left half done, and the read queues up behind it. It does the same if the value is due to expire (expire.ts).
  *
- * A write goes to the first owner in preference order that is up, where the changes of the cell queue (agreed-cells.ts).
+ * A write goes to the key's proposer (last-proposers.ts), where the changes of the cell queue (agreed-cells.ts).
  *
  * Both wait for the lock of a transaction, and finish that if it takes too long (transaction-finish.ts).
  */
@@ -36,13 +36,15 @@ import { highestTimeUs, isEmptyContext, lastStampOf } from "../crdt/causal-conte
 import { hasWaitingChange, type Lock, type Slot } from "../crdt/slot.js";
 import type { Stamp } from "../crdt/stamp.js";
 import type { NodeId } from "../ports.js";
+import { bucketOfRow } from "../replica/rows.js";
 import { versionsAboveUs } from "../ring/generations.js";
 import type { AgreedRequest, AgreementAnswer, AgreementReply, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
+import { answerIn, reasonOf } from "./acceptor-replies.js";
 import type { AgreedCells } from "./agreed-cells.js";
 import { REFUSAL_DETAILS, unmetText } from "./agreed-rules.js";
 import { ForwardedProposal, type ProposalEnd, READING, withAbleOwners } from "./forwarded-proposal.js";
-import { acceptorsOf, answerIn, latestOf, reasonOf } from "./proposer.js";
+import { acceptorsOf, latestOf } from "./proposer.js";
 import { idFromVersion } from "./restamp.js";
 import { finish, SlotWaiter } from "./transactions/transaction-finish.js";
 
@@ -300,6 +302,7 @@ class AgreedWrite {
     this.parts.hybridClock.tick(aboveUs, (version) => {
       if (version === undefined)
         return this.fail("disk-full", "this node cannot give the write a timestamp, because its disk is full");
+      if (this.needsId) this.wanted = { ...this.wanted, id: idFromVersion(version) };
       const order = { wanted: this.wanted, version, level: this.request.level, deadlineMs: this.time.remainingMs };
       new ForwardedProposal(this.parts, this.place, order, (end, calls) => {
         if ("failure" in end) this.done({ ok: false, failure: end.failure });
@@ -308,6 +311,16 @@ class AgreedWrite {
         else this.onDecided(end, calls);
       }).begin();
     });
+  }
+
+  /**
+   * Without an id, a write that a second proposer outbids may never learn its outcome. A plain delete gets none, because
+   * with one it would leave a tombstone for each key that does not exist.
+   */
+  private get needsId(): boolean {
+    const { id, op, condition } = this.wanted;
+    if (id !== undefined || (op?.kind === "delete" && condition.kind === "always")) return false;
+    return this.parts.lastProposers.expectsTakeovers(bucketOfRow(this.place.row));
   }
 
   private waitFor(lock: Slot, version: Stamp): void {

@@ -3,7 +3,14 @@
  * (agreed-cells.ts).
  */
 
-import type { CoordinatorParts, Failure, FailureKind, ReadRequest, RowLocation } from "../coordinator/coordinator.js";
+import type {
+  CoordinatorParts,
+  Failure,
+  FailureKind,
+  ReadRequest,
+  RowLocation,
+  Takeover,
+} from "../coordinator/coordinator.js";
 import { type Owner, quorumOf } from "../coordinator/quorum.js";
 import { ReplicaCalls } from "../coordinator/quorum-request.js";
 import { type Agreed, agreed } from "../crdt/agreed.js";
@@ -31,6 +38,7 @@ interface ProposalInput {
   readonly version: Stamp;
   readonly level: ReadRequest["level"];
   readonly deadlineMs: number;
+  readonly takeover?: Takeover | undefined;
 }
 
 export type ProposalEnd =
@@ -56,7 +64,9 @@ export class ForwardedProposal {
     private readonly order: ProposalInput,
     private readonly done: (end: ProposalEnd, calls: ReplicaCalls) => void,
   ) {
-    this.candidates = place.owners.filter(({ alive }) => alive).map(({ node }) => node);
+    const replicas = place.owners.filter(({ alive }) => alive).map(({ node }) => node);
+    const isSingleWrite = order.wanted.op !== undefined && order.wanted.step === undefined;
+    this.candidates = parts.lastProposers.ordered(place.row, replicas, isSingleWrite, order.takeover);
     this.calls = new ReplicaCalls(parts, order.deadlineMs, () => this.fail("timeout"));
   }
 

@@ -30,9 +30,8 @@ const SWEEP_INTERVAL_MS = 1000;
 export interface IdPagesParts
   extends Pick<
     ProposalParts,
-    "ring" | "call" | "clock" | "meter" | "limits" | "hybridClock" | "entryAges" | "canAgree"
+    "self" | "ring" | "call" | "clock" | "meter" | "limits" | "hybridClock" | "entryAges" | "canAgree"
   > {
-  readonly self: NodeId;
   /** Whether all members can read pages. */
   readonly mayCut: () => boolean;
 }

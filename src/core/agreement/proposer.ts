@@ -5,7 +5,7 @@
  *   prepare   a majority promises to accept nothing under a lower ballot, and tells what it has. The state with the
  *             highest ballot is current, and the requests make the next one of it (agreed-change.ts)
  *   accept    once a majority has accepted the next state, it is decided, and the clients get their answers
- *   merge     the decided state goes into the rows of all owners (late-merges.ts)
+ *   merge     the decided state goes into the rows of all owners (late-merges.ts), unless it only adds a lock
  *
  * With each state, the owners promise the ballot of the proposer's next change too. So that change begins with `accept`,
  * and takes one round trip.
@@ -33,9 +33,10 @@ import type { EntryAges } from "../replica/entry-age.js";
 import type { HybridClock } from "../replica/hybrid-clock.js";
 import { bucketOfRow, partitionOfRow, placementOfRow } from "../replica/rows.js";
 import { isDropped } from "../ring/generations.js";
-import type { AgreementAnswer, AgreementReply, AgreementStatus, ProposeReply } from "../rpc/agreement-messages.js";
+import type { AgreementAnswer, AgreementReply, ProposeReply } from "../rpc/agreement-messages.js";
 import type { Refused } from "../rpc/messages.js";
 import type { Call } from "../rpc/rpc.js";
+import { answerIn, reasonOf } from "./acceptor-replies.js";
 import { confirmed, type JudgedBatch, judgeAll, type QueuedRequest, type RequestOutcome } from "./agreed-change.js";
 import type { JudgingContext } from "./agreed-rules.js";
 import type { AnswerTimes } from "./answer-times.js";
@@ -60,7 +61,7 @@ export function acceptorsOf(ring: Ring, row: Uint8Array): Acceptors {
   return { step: ring.step, prepareSet: acceptSets[0] ?? [], acceptSets, aboveUs: ring.topology.aboveUs };
 }
 
-export interface ProposalParts extends Pick<CoordinatorParts, "stepOf"> {
+export interface ProposalParts extends Pick<CoordinatorParts, "self" | "stepOf" | "isAlive"> {
   readonly ring: Ring;
   readonly call: Call;
   readonly clock: Clock;
@@ -92,6 +93,9 @@ const NO_STAMP: Stamp = { timeUs: 0, actor: 0n };
 const PAUSE_MS = 4;
 /** Slow owners get so many times the usual wait, or half of the requests' time. The rest is kept for another try. */
 const SLOW_WAITS = 5;
+/** After so many ballots, an outbid proposer leaves the steps of transactions to the key's first replica. */
+const RIVAL_TRIES_MAX = 2;
+const GIVES_WAY = "another replica proposes for this key";
 const CLOCK_OFF = "a replica whose clock is off cannot tell whether the key has expired";
 const DROPPED = "the bucket has just been dropped";
 const PAGE_MISSING =
@@ -139,7 +143,7 @@ export class Proposer {
     if (this.lacksPagesOf(known)) return this.loadPages(known, () => this.begin(promised));
     const { state, answers } = judgeAll(known, this.waiting, this.judgingContextOf(ballot));
     if (state === undefined || state === known) this.readWithoutPromise(promised);
-    else this.accept(state, answers);
+    else this.accept(state, answers, onlyAddsLock(known, state));
   }
 
   /**
@@ -196,9 +200,7 @@ export class Proposer {
   private endsAtDrop(): boolean {
     if (!this.isInDroppedBucket) return false;
     const isNew = ({ request }: QueuedRequest) => request.op !== undefined || request.step?.kind === "lock";
-    for (const waiting of this.waiting.filter(isNew)) waiting.reply(this.failure("failed", waiting, DROPPED));
-    this.waiting = this.waiting.filter((waiting) => !isNew(waiting));
-    if (this.waiting.length === 0) this.end();
+    this.failSome(isNew, DROPPED);
     return this.isOver;
   }
 
@@ -221,7 +223,8 @@ export class Proposer {
     // A state of an earlier try has all that these requests have changed, and their answers are known.
     const own = this.sent.find((sent) => current !== undefined && compareStamps(sent.ballot, current.stamp) === 0);
     const { state, answers } = own ?? judgeAll(current, this.waiting, this.judgingContextOf(ballot));
-    if (own === undefined && state !== undefined && state !== current) this.accept(state, answers);
+    if (own === undefined && state !== undefined && state !== current)
+      this.accept(state, answers, isDecided && onlyAddsLock(current, state));
     // An owner outside of this majority may wait for a decision above the commit that it alone has accepted.
     else if (this.isInDroppedBucket) this.accept(confirmed(current, ballot), answers);
     else if (isDecided && !this.isSent) this.finish(answers);
@@ -249,15 +252,12 @@ export class Proposer {
     // A silent owner must leave time for the requests that need no page.
     this.parts.idPages.load(this.row, state?.pages as Uint8Array, this.remainingMs / 2, (hasAll) => {
       if (this.isOver) return;
-      if (hasAll) return goOn();
-      for (const waiting of this.waiting.filter(hasId)) waiting.reply(this.failure("failed", waiting, PAGE_MISSING));
-      this.waiting = this.waiting.filter((waiting) => !hasId(waiting));
-      if (this.waiting.length === 0) this.end();
-      else goOn();
+      if (!hasAll) this.failSome(hasId, PAGE_MISSING);
+      if (!this.isOver) goOn();
     });
   }
 
-  private accept(judged: Agreed, answers: Answers): void {
+  private accept(judged: Agreed, answers: Answers, isOnlyLock = false): void {
     const next = this.parts.idPages.shrunk(this.row, judged);
     this.round++;
     const { round, row } = this;
@@ -269,7 +269,9 @@ export class Proposer {
       const onOutbidByAll = this.noteSent(next, answers);
       const { acceptSets, step } = this.acceptors;
       const onAccepted = () => {
-        this.broadcastDecided(state);
+        // A replica that misses a lock gets it only through the rows, and needs it to resolve it on a full disk.
+        const isMissed = () => this.reasons.size > 0 || !allOf(acceptSets).every((node) => this.isUp(node));
+        if (!isOnlyLock || isMissed()) this.broadcastDecided(state);
         this.parts.idPages.onDecided(row, next);
         this.finish(answers, ballot === undefined ? undefined : { ballot, step, state });
       };
@@ -395,8 +397,20 @@ export class Proposer {
   private pause(): void {
     const { round } = this;
     this.after(PAUSE_MS * (1 + this.tries) * fraction(this.parts.random), () => {
-      if (round === this.round && !this.isOver) this.tryAgain();
+      if (round !== this.round || this.isOver) return;
+      // The coordinator of a step then asks the first replica. A step may be made twice, unlike a single write.
+      if (this.shouldGiveWay) this.failSome(({ request }) => request.step !== undefined, GIVES_WAY);
+      if (!this.isOver) this.tryAgain();
     });
+  }
+
+  private get shouldGiveWay(): boolean {
+    if (this.tries < RIVAL_TRIES_MAX || this.above === NO_STAMP) return false;
+    return this.acceptors.prepareSet.find((node) => this.isUp(node)) !== this.parts.self;
+  }
+
+  private isUp(node: NodeId): boolean {
+    return this.parts.canAgree(node) && this.parts.isAlive(node);
   }
 
   /** Whether the value expires and this node cannot tell when, so that the next owner must be the proposer. */
@@ -439,6 +453,12 @@ export class Proposer {
   private fail(detail?: string): void {
     for (const waiting of this.waiting) waiting.reply(this.failure("failed", waiting, detail));
     this.end();
+  }
+
+  private failSome(isFailing: (waiting: QueuedRequest) => boolean, detail: string): void {
+    for (const waiting of this.waiting.filter(isFailing)) waiting.reply(this.failure("failed", waiting, detail));
+    this.waiting = this.waiting.filter((waiting) => !isFailing(waiting));
+    if (this.waiting.length === 0) this.end();
   }
 
   private failure(status: "timeout" | "failed", { isSent }: QueuedRequest, detail?: string): ProposeReply {
@@ -489,6 +509,15 @@ function isMade({ request }: QueuedRequest, answer: RequestOutcome | undefined):
   return request.id !== undefined || compareStamps(answer.version, request.version) === 0;
 }
 
+/**
+ * Whether a state has a new lock and no new value. Rows can do without it, because whoever must see a lock also reads
+ * the acceptors' records. A lock that stays gets into the rows with the next proposer that finds it.
+ */
+function onlyAddsLock(before: Agreed | undefined, next: Agreed): boolean {
+  const hasSameValue = compareStamps(next.version, before?.version ?? NO_STAMP) === 0;
+  return hasSameValue && next.slot?.kind === "lock" && before?.slot?.kind !== "lock";
+}
+
 function hasId({ request }: QueuedRequest): boolean {
   return request.id !== undefined;
 }
@@ -506,26 +535,7 @@ type OnMajority = (answers: readonly AgreementAnswer[]) => void;
 
 type OnReply = (reply: AgreementReply | Refused | undefined) => void;
 
-/** Why an owner has not taken part, for people. */
-const REASONS: Readonly<Record<AgreementStatus, string>> = {
-  ok: "has agreed",
-  behind: "has promised a later change",
-  "not-member": "has a new disk or an old copy of it, and takes part again in about a minute",
-  "other-writes": "does not know this bucket as agreed",
-  "clock-skew": "has a clock that is off",
-  unconfirmed: "has just started",
-  overloaded: "is too busy",
-  "disk-full": "has a full disk",
-  damaged: "has a damaged record of this key",
-  malformed: "does not understand the message",
-};
-
 const PROMISED_FUTURE = "made a promise while a clock was far ahead, and takes part again when that time has come";
-
-export function reasonOf(answer: AgreementAnswer | undefined, reply: AgreementReply | Refused | undefined): string {
-  if (answer !== undefined) return REASONS[answer.status];
-  return reply?.kind === "refused" ? `refused (${reply.reason})` : "did not answer";
-}
 
 export interface LatestState {
   /** The state with the highest ballot. */
@@ -560,14 +570,4 @@ export function latestOf(
   const isTheirs = acceptSets.length === 1 && (current?.stamp.timeUs ?? 0) > aboveUs;
   const majority = quorumOf(prepareSet.length);
   return { current, isDecided: isKnown || (isTheirs && owners >= majority), isKnown };
-}
-
-/**
- * The answer in a reply. Throws MalformedBytes for a state that cannot be read, while its frame can still be dropped
- * for that.
- */
-export function answerIn(reply: AgreementReply | Refused | undefined): AgreementAnswer | undefined {
-  const answer = reply?.kind === "agreement-reply" ? reply.answers[0] : undefined;
-  if (answer?.state !== undefined) agreed.decode(answer.state);
-  return answer;
 }

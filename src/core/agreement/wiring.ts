@@ -11,6 +11,7 @@ import { AgreementUpkeep } from "./agreement-upkeep.js";
 import { consensusPartsOf } from "./consensus-parts.js";
 import { expiryRefusalFor } from "./expire.js";
 import { ExpirySweep } from "./expiry-sweep.js";
+import { LastProposers } from "./last-proposers.js";
 import { withLateMerges } from "./late-merges.js";
 import { Tickets } from "./tickets/tickets.js";
 import { BackupHold } from "./transactions/backup-hold.js";
@@ -26,12 +27,14 @@ const SETTLE_DEADLINES = 5;
 
 /** What each coordinator carries for agreed buckets. It is made before the coordinators, and all the rest after them. */
 export interface AgreementHooks extends Pick<CoordinatorParts, "agreement" | "completing" | "expiryRefusal"> {
+  readonly lastProposers: LastProposers;
   readonly backupHold: BackupHold;
 }
 
 export interface AgreementParts {
   readonly agreedCells: AgreedCells;
   readonly transactions: Transactions;
+  readonly lastProposers: LastProposers;
   readonly tickets: Tickets;
   readonly backupHold: BackupHold;
   readonly join: AgreementJoin;
@@ -40,16 +43,18 @@ export interface AgreementParts {
   readonly closedBuckets: ClosedBuckets;
 }
 
-export function agreementHooksOf({ world, config, memberAbilities }: NodeBasics): AgreementHooks {
+export function agreementHooksOf({ self, ring, isAlive, world, config, memberAbilities }: NodeBasics): AgreementHooks {
+  const doAllFollow = () => memberAbilities.lacking("last-proposer").length === 0;
   return {
     agreement: AGREEMENT,
+    lastProposers: new LastProposers({ self, ring, isAlive, clock: world.clock, doAllFollow }),
     backupHold: new BackupHold(world.clock, config.archive !== undefined),
     completing: new Set(),
     expiryRefusal: () => expiryRefusalFor(memberAbilities.lacking("agreed-expiry")),
   };
 }
 
-export function openAgreement(core: DynamoCore, { backupHold }: AgreementHooks): AgreementParts {
+export function openAgreement(core: DynamoCore, { backupHold, lastProposers }: AgreementHooks): AgreementParts {
   const { world, limits, ring, jobs, others, isAlive, hasAgreedBuckets, incarnation, local, network } = core;
   const { hybridClock, readiness, acceptorStatus } = incarnation;
   const single = consensusPartsOf(core);
@@ -78,6 +83,7 @@ export function openAgreement(core: DynamoCore, { backupHold }: AgreementHooks):
   return {
     agreedCells,
     closedBuckets,
+    lastProposers,
     tickets,
     transactions: new Transactions({ ...single, tickets, versionHere }, () =>
       core.memberAbilities.lacking("transactions"),

@@ -73,7 +73,7 @@ const EDGE_LIMITS = {
     "how many idempotency keys one key remembers, at about 30 to 44 bytes each; more for a while",
   ),
   pageIdsMin: limit(
-    100,
+    16,
     1,
     10_000,
     "how many idempotency keys a busy agreed key keeps beside its value; older ones move into pages of about as many",

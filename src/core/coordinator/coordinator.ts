@@ -55,6 +55,19 @@ export interface Agreement {
   write(parts: CoordinatorParts, request: WriteRequest, done: (outcome: WriteOutcome) => void): void;
 }
 
+/** Which keys a step may take over: only those without a recent proposer, or also those between two transactions. */
+export type Takeover = "idle" | "unlocked";
+
+/** Who proposes the changes of agreed keys; see core/agreement/last-proposers.ts. */
+export interface ProposerChoice {
+  /** These replicas, in the order in which they are asked to propose. */
+  ordered(row: Uint8Array, replicas: NodeId[], isSingleWrite: boolean, takeover?: Takeover): NodeId[];
+  /** Whether a higher ballot was sent, so that the promise of this one is worthless. */
+  isOutbid(row: Uint8Array, ballot: Stamp): boolean;
+  /** Whether a write may meet a second proposer although no node fails. */
+  expectsTakeovers(bucket: string): boolean;
+}
+
 /** What transactions wait for while a backup holds them; see core/agreement/transactions/backup-hold.ts. */
 interface TransactionGate {
   beforeAttempt(begin: (onEnd: () => void) => void): Cancel;
@@ -81,6 +94,7 @@ export interface CoordinatorParts {
   readonly lostUpdates: LostUpdates;
   readonly deadCells: DeadCells;
   readonly agreement: Agreement;
+  readonly lastProposers: ProposerChoice;
   readonly backupHold: TransactionGate;
   /** The committed attempts of transactions whose locks this node is resolving; see transaction-finish.ts. */
   readonly completing: Set<string>;

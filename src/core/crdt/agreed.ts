@@ -136,6 +136,13 @@ function decode(bytes: Uint8Array): State {
     : Object.assign(plain, ofTransactions, expiry, paged);
 }
 
+/** What the first bytes of an encoded state tell. Throws MalformedBytes. */
+export function headOf(bytes: Uint8Array): { readonly stamp: Stamp; readonly hasSlot: boolean } {
+  const reader = new Reader(bytes);
+  reader.u8();
+  return { hasSlot: (reader.u8() & HAS_SLOT) !== 0, stamp: readStamp(reader) };
+}
+
 function readTransactionFields(reader: Reader, flags: number): Pick<Agreed, "slot" | "barredUs" | "calls"> {
   return {
     slot: flags & HAS_SLOT ? readSlot(reader) : undefined,

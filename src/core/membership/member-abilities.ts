@@ -23,6 +23,7 @@ const WATCHED = [
   "drop",
   "folded-sums",
   "id-pages",
+  "last-proposer",
   "strip",
   "transactions",
 ] as const satisfies readonly Ability[];

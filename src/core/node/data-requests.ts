@@ -5,6 +5,7 @@
 import { unreachable } from "../../util/assert.js";
 import { wereClocksRight } from "../coordinator/repeated-write.js";
 import type { NodeId } from "../ports.js";
+import type { Accept, AgreementAnswer, Prepare } from "../rpc/agreement-messages.js";
 import type { Reply, Request } from "../rpc/messages.js";
 import type { ClusterHold } from "./cluster-hold.js";
 import type { NodeParts } from "./wiring.js";
@@ -81,11 +82,8 @@ export function answerDataRequest(
     case "tombstone-vote":
       return reply(local.tombstones.vote(request.rows));
     case "prepare":
-      local.acceptor.prepare(request, (answers) => reply({ kind: "agreement-reply", answers }));
-      return;
     case "accept":
-      local.acceptor.accept(request, (answers) => reply({ kind: "agreement-reply", answers }));
-      return;
+      return answerRound(parts, from, request, reply);
     case "propose":
       if (!hold.admits(from, request)) return reply({ kind: "refused", reason: "not-ready" });
       agreement.agreedCells.propose(request, reply);
@@ -112,4 +110,16 @@ function answerUpdate(
   reply: (reply: Reply) => void,
 ): void {
   local.updateApplier.apply(changes, (results) => reply({ kind: "update-reply", results }), further);
+}
+
+function answerRound(
+  { local, agreement }: NodeParts,
+  from: NodeId,
+  request: Prepare | Accept,
+  reply: (reply: Reply) => void,
+): void {
+  const onAnswers = (answers: AgreementAnswer[]) => reply({ kind: "agreement-reply", answers });
+  agreement.lastProposers.observe(from, request);
+  if (request.kind === "prepare") local.acceptor.prepare(request, onAnswers);
+  else local.acceptor.accept(request, onAnswers);
 }

@@ -2,7 +2,10 @@
  * What the nodes must remove from the agreed bucket by themselves, once its clients have gone.
  */
 import { type Agreed, agreed } from "../../core/crdt/agreed.js";
-import { ALL_ROWS, bucketOfRow, keyOfRow, stateOfRecord } from "../../core/replica/rows.js";
+import { ALL_AGREEMENTS, agreementKeyOf, rowOfAgreementKey } from "../../core/replica/acceptor.js";
+import { unlessDamaged } from "../../core/replica/damage.js";
+import { stateInRecord } from "../../core/replica/derived.js";
+import { ALL_ROWS, bucketOfRow, keyOfRow } from "../../core/replica/rows.js";
 import { textOf } from "../../util/bytes.js";
 import { AGREED_BUCKET } from "../cells.js";
 import { SIM_ROWS_MAX } from "../invariants.js";
@@ -29,9 +32,17 @@ export function leftoversOf(cluster: SimCluster, collects: boolean): Leftover[] 
   };
   return cluster.members.flatMap((node) => {
     const disk = cluster.disk(node);
-    return disk.keys(ALL_ROWS.from, ALL_ROWS.to, SIM_ROWS_MAX).flatMap((row) => {
-      const record = bucketOfRow(row) === AGREED_BUCKET ? disk.peek(row) : undefined;
-      const kind = record && kindOf(agreed.decode(stateOfRecord(row, record)));
+    const stateAt = (key: Uint8Array) => {
+      const record = disk.peek(key);
+      const state = record && stateInRecord(key, record);
+      return state && agreed.decode(state);
+    };
+    const keys = [ALL_ROWS, ALL_AGREEMENTS].flatMap(({ from, to }) => disk.keys(from, to, SIM_ROWS_MAX));
+    return keys.map(rowOfAgreementKey).flatMap((row) => {
+      if (bucketOfRow(row) !== AGREED_BUCKET) return [];
+      // A lock usually lies only in the acceptor's record.
+      const accepted = unlessDamaged(() => stateAt(agreementKeyOf(row)), undefined);
+      const kind = kindOf(agreed.merge(stateAt(row), accepted?.slot && accepted));
       return kind === undefined ? [] : { kind, place: `${textOf(keyOfRow(row))} at ${node}` };
     });
   });

@@ -1,4 +1,4 @@
-/** Transfers go on through a rolling upgrade from 0.3.0, and what only 0.4.0 stores outlasts a move and a restore. */
+/** Transfers go on through rolling upgrades, and what only 0.4.0 stores outlasts a move and a restore. */
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -17,6 +17,49 @@ import { fileOf, moduleOf, RELEASES, type Release, reasonToSkip } from "./releas
 
 const release = RELEASES.find(({ hasTransactions }) => hasTransactions) as Release;
 const skip = reasonToSkip(release) ?? false;
+const lastRelease = RELEASES.at(-1) as Release;
+
+async function launchOf(earlier: Release, file: string) {
+  const { loadClusterFile } = await moduleOf<typeof clusterFile>(earlier, "cluster-file.js");
+  return { processFile: fileOf(earlier, "node-process.js"), config: loadClusterFile(file) };
+}
+
+async function someTransfers(bank: BankLoad, violations: readonly string[]): Promise<void> {
+  const { transfers, sums } = bank.tally;
+  await eventually(() => violations.length > 0 || (bank.tally.transfers > transfers + 10 && bank.tally.sums > sums));
+  assert.deepEqual(violations, []);
+}
+
+test("transfers stay whole while a node is killed, and changes from the last release and back", {
+  skip: reasonToSkip(lastRelease) ?? false,
+}, async (context) => {
+  const { cluster, nodes } = await createCluster({
+    buckets: { accounts: { writes: "agreed" } },
+    limits: { clockSkewMsMax: 500, requestDeadlineMs: 20_000 },
+    partitions: 4,
+    deadlineMs: 120_000,
+  });
+  const violations: string[] = [];
+  const bank = new BankLoad("accounts", violations, { timeoutMs: PATIENCE_MS });
+  context.after(() => bank.end().finally(() => cluster.stop()));
+  const old = await launchOf(lastRelease, cluster.file);
+  const [node] = nodes;
+  assert.ok(node !== undefined);
+  node.launch = old;
+  await cluster.start();
+
+  bank.begin(cluster.urls, (label) => new SeededRandom(SEED).fork(label), 4);
+  for (const launch of [undefined, old]) {
+    await someTransfers(bank, violations);
+    await cluster.kill(node.id);
+    node.launch = launch;
+    await cluster.start(node.id);
+  }
+  await someTransfers(bank, violations);
+  await bank.end();
+  await bank.audit(cluster.urls, COMMAND_MS_MAX);
+  assert.deepEqual(violations, []);
+});
 
 test("transfers, a busy key and an index on an array pass an upgrade, a move and a restore", {
   skip,
@@ -35,19 +78,13 @@ test("transfers, a busy key and an index on an array pass an upgrade, a move and
       () => murmur([...words, "--config", cluster.file]),
       ({ code }) => code === 0,
     );
-  const someTransfers = async () => {
-    const { transfers, sums } = bank.tally;
-    await eventually(() => violations.length > 0 || (bank.tally.transfers > transfers + 10 && bank.tally.sums > sums));
-    assert.deepEqual(violations, []);
-  };
-  const { loadClusterFile } = await moduleOf<typeof clusterFile>(release, "cluster-file.js");
-  const old = { processFile: fileOf(release, "node-process.js"), config: loadClusterFile(cluster.file) };
+  const old = await launchOf(release, cluster.file);
   for (const node of nodes) node.launch = old;
   await cluster.start();
   const [dynamo, TableName] = [new RawDynamo(cluster.urls[0] as string), "Orders"];
   bank.begin(cluster.urls, (label) => new SeededRandom(SEED).fork(label), 4);
   for (const node of nodes) {
-    await someTransfers();
+    await someTransfers(bank, violations);
     await cluster.drain(node.id);
     node.launch = undefined;
     await cluster.start(node.id);
@@ -57,7 +94,7 @@ test("transfers, a busy key and an index on an array pass an upgrade, a move and
       (result) => /^ValidationException: a table needs release 0.4.0/.test(result),
     );
   }
-  await someTransfers();
+  await someTransfers(bank, violations);
   await bank.end();
 
   await run("index", "create", "products", "byTag", "tags[]");

@@ -67,13 +67,16 @@ beforeEach(() => {
     limits: DEFAULT_LIMITS,
     hybridClock: { tick, observe: () => {}, latestSaneUs: () => Number.MAX_SAFE_INTEGER, nowMs: () => nowMs },
     entryAges: { isClockOff: false, nowUs: () => 0 },
+    self: "n1",
+    isAlive: () => true,
+    lastProposers: { isOutbid: () => false },
     canAgree: () => true,
     ring: { step: 1, topology, partitions: 1, writeOwnerSetsOf: () => [OWNERS] },
     stepOf: () => 1,
     answerTimes: new AnswerTimes(),
     later,
   };
-  cells = new AgreedCells({ ...parts, idPages: new IdPages({ ...parts, self: "n1", mayCut: () => false }) });
+  cells = new AgreedCells({ ...parts, idPages: new IdPages({ ...parts, mayCut: () => false }) });
 });
 
 function settled(): void {

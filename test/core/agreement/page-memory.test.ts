@@ -16,7 +16,7 @@ import { NO_BYTES } from "../../../src/util/bytes.js";
 import { ringOf } from "../../sim/walks/walk-node.js";
 import { idOf } from "./busy-cluster.js";
 
-const limits = DEFAULT_LIMITS;
+const limits = { ...DEFAULT_LIMITS, pageIdsMin: 100 };
 const version = { timeUs: 1, actor: 1n };
 const changes = Array.from({ length: 200 }, (_, serial) => ({ ...idOf(serial), version, untilMs: limits.idKeptMs }));
 const BUSY: Agreed = { ...UNTOUCHED, known: KnownChanges.from(changes) };

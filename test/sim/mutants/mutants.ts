@@ -18,6 +18,7 @@ import { DIRECTED_INDEX_MUTANTS, INDEX_MUTANTS } from "./index-mutants.js";
 import { ITEM_MUTANTS } from "./item-mutants.js";
 import { LAYOUT_MUTANTS } from "./layout-mutants.js";
 import { isDirected, type Mutant } from "./mutant.js";
+import { PROPOSER_MUTANTS } from "./proposer-mutants.js";
 import { RANGE_MUTANTS } from "./range-mutants.js";
 import { REGRESSION_MUTANTS } from "./regression-mutants.js";
 import { HEAL_MUTANTS, SYNC_MUTANTS } from "./repair-mutants.js";
@@ -58,6 +59,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...DIRECTED_TRANSACTION_MUTANTS,
   ...TICKET_MUTANTS,
+  ...PROPOSER_MUTANTS,
   ...ITEM_MUTANTS,
   ...VALIDATION_MUTANTS,
   ...AGREEMENT_MUTANTS,

@@ -11,7 +11,7 @@ export const TICKET_MUTANTS: readonly DirectedMutant[] = [
     name: "early-refusal-asks-no-verdict",
     defect: "a repeated call is refused because of its own commit",
     killedBy: [CONTENTION, "that it has made itself"],
-    edits: [{ file: QUEUED, find: "id === undefined", replace: "true" }],
+    edits: [{ file: QUEUED, find: "if (id === undefined)", replace: "if (true)" }],
   },
   {
     name: "early-refusal-is-forgotten",

@@ -142,7 +142,10 @@ class TransactionWalk implements WalkHost {
     const arrive = () => {
       // Half of what a dead process has sent never left its machine.
       if (!from.isRunning && happens(this.random, 0.5)) return;
-      this.nodeOf(to).handle(from.id, request, (reply) => this.travel(() => answer(reply)));
+      const receiver = this.nodeOf(to);
+      if (request.kind === "prepare" || request.kind === "accept")
+        receiver.parts.lastProposers.observe(from.id, request);
+      receiver.handle(from.id, request, (reply) => this.travel(() => answer(reply)));
     };
     const isSlow = this.isAboutChecks && request.kind === "propose" && request.step?.kind === "decide";
     if (isSlow) this.clock.after(below(this.random, SLOW_DECISION_MS_MAX), () => this.travel(arrive));

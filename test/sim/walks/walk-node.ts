@@ -9,6 +9,7 @@ import { AgreementJoin } from "../../../src/core/agreement/agreement-join.js";
 import { AnswerTimes } from "../../../src/core/agreement/answer-times.js";
 import { GatheredRounds } from "../../../src/core/agreement/gathered-rounds.js";
 import { IdPages } from "../../../src/core/agreement/id-pages.js";
+import { LastProposers } from "../../../src/core/agreement/last-proposers.js";
 import { BackupHold } from "../../../src/core/agreement/transactions/backup-hold.js";
 import { DEFAULT_LIMITS, type Limits } from "../../../src/core/config/limits.js";
 import type { CoordinatorParts } from "../../../src/core/coordinator/coordinator.js";
@@ -85,7 +86,7 @@ export class WalkNode {
   readonly acceptorStatus: AcceptorStatus;
   readonly join: AgreementJoin;
   readonly cells: AgreedCells;
-  readonly parts: CoordinatorParts;
+  readonly parts: CoordinatorParts & { readonly lastProposers: LastProposers };
   isRunning = true;
   /** The node that this one takes for down, so that their changes of the cell queue at different owners. */
   suspected: NodeId | undefined;
@@ -149,9 +150,10 @@ export class WalkNode {
       lostData: { covers: () => false },
       bucketRefusal: () => undefined,
       agreement: AGREEMENT,
+      lastProposers: new LastProposers({ self: id, clock, ring: walk.ring as never, isAlive: YES, doAllFollow: YES }),
       backupHold: new BackupHold(clock),
       completing: new Set(),
-    } as unknown as CoordinatorParts;
+    } as unknown as WalkNode["parts"];
     this.cells = this.newCells();
     const joinParts = {
       clock: { ...clock, after: () => () => {} },

@@ -122,6 +122,11 @@ export class RequestTicket {
     this.wait({ hasLost: true, holdMs }, untilMs, answer);
   }
 
+  /** Whether the keys are contended, and all nodes queue for them at this node. */
+  isAtKeeper(self: NodeId): boolean {
+    return this.keeper === self && this.names.some((name) => this.tickets.isContended(name));
+  }
+
   private get keeper(): NodeId {
     return this.tickets.keeperOf(this.names, this.order.keepers);
   }

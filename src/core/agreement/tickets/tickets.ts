@@ -137,7 +137,7 @@ export class Tickets {
     else if (this.peers?.isAble(keeper)) this.peers.rpc.tell(keeper, request);
   }
 
-  private isContended(name: string): boolean {
+  isContended(name: string): boolean {
     const untilMs = this.contendedUntil.get(name);
     return untilMs !== undefined && untilMs > this.parts.clock.nowMs();
   }

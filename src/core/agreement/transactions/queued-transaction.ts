@@ -6,9 +6,10 @@
 import { each } from "../../../util/each.js";
 import { RequestTime } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
-import { type Failed, locateRow } from "../../coordinator/coordinator.js";
+import { type Failed, locateRow, type Takeover } from "../../coordinator/coordinator.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
 import { highestTimeUs } from "../../crdt/causal-context.js";
+import { placementOfRow } from "../../replica/rows.js";
 import type { Caller, TicketKey } from "../../rpc/ticket-messages.js";
 import { keepersOf, RequestTicket, seenUsOf, ticketKeyOf } from "../tickets/request-ticket.js";
 import { checkTogether } from "./read-together.js";
@@ -30,7 +31,9 @@ export class QueuedTransaction {
   /** `done` is called exactly once. */
   constructor(
     private readonly parts: TransactionParts,
-    private readonly call: Omit<Call, "beforeRetry" | "lockedChecks"> & { readonly caller: Caller | undefined },
+    private readonly call: Omit<Call, "beforeRetry" | "lockedChecks" | "takeover"> & {
+      readonly caller: Caller | undefined;
+    },
     private readonly done: (outcome: TransactOutcome) => void,
   ) {
     const { first, others, time, caller } = call;
@@ -67,7 +70,7 @@ export class QueuedTransaction {
       ticket.onConflict((status) => (status === "granted" ? retry() : this.done(CONTENDED)));
     const transaction: Transaction = new Transaction(
       parts,
-      withFields(call, { lockedChecks, beforeRetry }),
+      withFields(call, { lockedChecks, beforeRetry, takeover: this.takeover }),
       (outcome) => {
         const failed = outcome.ok ? undefined : outcome.failed;
         const unmet = this.items.filter((item) => isAmong(failed ?? [], item)).map(keyOf);
@@ -79,6 +82,17 @@ export class QueuedTransaction {
       },
     );
     transaction.begin();
+  }
+
+  /** The keys for which this node proposes itself: see last-proposers.ts. */
+  private get takeover(): Takeover | undefined {
+    const { parts, call } = this;
+    // Where transactions have no id, as those of Redis and DynamoDB, single writes have none either, and would need one.
+    if (call.id === undefined || call.others.length === 0) return undefined;
+    if (!this.ticket.isAtKeeper(parts.self)) return "idle";
+    // A member that is no replica sees no ballots, and would hand the keys back to their first replicas all the time.
+    const hasOutsiders = ({ row }: Item) => [...parts.ring.hintCandidates(placementOfRow(row), 0)].length > 0;
+    return this.items.some(hasOutsiders) ? "idle" : "unlocked";
   }
 
   /** Tests the conditions by reading, since one seems to fail. In any case but a plain refusal, an attempt decides. */

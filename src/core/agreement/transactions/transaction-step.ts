@@ -4,7 +4,13 @@
 
 import type { RequestTime } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
-import { type CoordinatorParts, type Failure, failureBeforeSending, locateRow } from "../../coordinator/coordinator.js";
+import {
+  type CoordinatorParts,
+  type Failure,
+  failureBeforeSending,
+  locateRow,
+  type Takeover,
+} from "../../coordinator/coordinator.js";
 import { NO_VERSION } from "../../crdt/agreed.js";
 import type { Stamp } from "../../crdt/stamp.js";
 import { bucketOfRow } from "../../replica/rows.js";
@@ -17,6 +23,7 @@ export interface StepOrder {
   readonly attempt: Stamp;
   readonly step: TransactionStep;
   readonly wanted?: Partial<AgreedRequest>;
+  readonly takeover?: Takeover | undefined;
 }
 
 /** The pause before a step that has failed is sent again. */
@@ -47,13 +54,13 @@ export function sendStep(
   time: RequestTime,
   done: (end: ProposalEnd) => void,
 ): void {
-  const { row, attempt, step } = order;
+  const { row, attempt, step, takeover } = order;
   const wanted = withFields(READING, order.wanted, { step });
   const send = () => {
     const known = answerAfterDrop(parts, order);
     if (known !== undefined) return parts.later(() => done(known));
     const place = withAbleOwners(parts, locateRow(parts, row));
-    const input = { wanted, version: attempt, level: "QUORUM" as const, deadlineMs: time.remainingMs };
+    const input = { wanted, version: attempt, level: "QUORUM" as const, deadlineMs: time.remainingMs, takeover };
     new ForwardedProposal(parts, place, input, (end) => {
       if ("failure" in end && time.remainingMs > 2 * RETRY_MS) parts.clock.after(RETRY_MS, send);
       else done(end);

@@ -16,7 +16,7 @@ import { Writer } from "../../../util/bytes.js";
 import { each } from "../../../util/each.js";
 import type { RequestTime } from "../../../util/request-time.js";
 import { withFields } from "../../../util/with-fields.js";
-import type { Failed, Failure, FailureKind } from "../../coordinator/coordinator.js";
+import type { Failed, Failure, FailureKind, Takeover } from "../../coordinator/coordinator.js";
 import { contextOf, NO_VERSION } from "../../crdt/agreed.js";
 import { BODY_BYTES, type ChangeId, ID_BYTES } from "../../crdt/operation.js";
 import { TRANSACTION_AGE_MS_MAX } from "../../crdt/slot.js";
@@ -55,6 +55,7 @@ export interface Call extends Pick<TransactRequest, "id" | "isFirst"> {
   readonly others: readonly Item[];
   /** The checks among these that get a lock in place of a validation. */
   readonly lockedChecks: readonly Item[];
+  readonly takeover: Takeover | undefined;
   readonly beganMs: number;
   readonly time: RequestTime;
   /** Called after a conflict, when the call has no locks. If it does not call `retry`, the outcome is its own to tell. */
@@ -213,7 +214,7 @@ export class Transaction {
 
   private send({ version }: Attempt, item: Item, step: TransactionStep, done: (end: ItemEnd) => void): void {
     const wanted = step.kind === "decide" ? withFields(item.wanted, { id: this.id }) : item.wanted;
-    const order = { row: item.row, attempt: version, step, wanted };
+    const order = { row: item.row, attempt: version, step, wanted, takeover: this.call.takeover };
     sendWhenFree(this.parts, order, this.since, this.call.time, (end) => done(withFields(end, { item })));
   }
 

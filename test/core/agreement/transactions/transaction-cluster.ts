@@ -11,7 +11,10 @@ import type { Failed, ReadOutcome, WriteOutcome, WriteRequest } from "../../../.
 import { type Agreed, agreed } from "../../../../src/core/crdt/agreed.js";
 import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
 import type { View } from "../../../../src/core/crdt/lattice.js";
-import { ALL_ROWS, keyOfRow, stateOfRecord } from "../../../../src/core/replica/rows.js";
+import type { NodeParts } from "../../../../src/core/node/wiring.js";
+import { ALL_AGREEMENTS, rowOfAgreementKey } from "../../../../src/core/replica/acceptor.js";
+import { stateInRecord } from "../../../../src/core/replica/derived.js";
+import { ALL_ROWS, keyOfRow } from "../../../../src/core/replica/rows.js";
 import type { TransactionStep } from "../../../../src/core/rpc/agreement-messages.js";
 import { readMessage } from "../../../../src/core/rpc/codec.js";
 import type { Message } from "../../../../src/core/rpc/messages.js";
@@ -37,6 +40,8 @@ export function putOf(key: string, value: string, more: Partial<TransactionWrite
   };
 }
 
+type StoredState = Agreed & { key: string; node: string; row: Uint8Array };
+
 export class TransactionCluster extends SimCluster {
   constructor(options: Partial<SimClusterOptions> = {}) {
     super({ seed: "transactions", bucket: { isAgreed: true }, ...options });
@@ -46,6 +51,10 @@ export class TransactionCluster extends SimCluster {
     const cluster = new TransactionCluster(options);
     cluster.startAll();
     return cluster;
+  }
+
+  partsOf(node: string): NodeParts {
+    return (this.member(node) as unknown as { parts: NodeParts }).parts;
   }
 
   begin(at: string, request: Partial<TransactRequest>, done: (outcome: TransactOutcome) => void = () => {}): void {
@@ -128,18 +137,29 @@ export class TransactionCluster extends SimCluster {
   }
 
   /** The decided states on the disks of all running nodes. */
-  states(): (Agreed & { key: string; node: string })[] {
-    return this.ids
-      .filter((node) => this.runs(node))
-      .flatMap((node) =>
-        this.storage(node)
-          .scan(ALL_ROWS.from, ALL_ROWS.to, 10_000, 2 ** 30)
-          .map(({ key, value }) => ({
-            ...(agreed.decode(stateOfRecord(key, value)) as Agreed),
-            key: textOf(keyOfRow(key)) as string,
-            node,
-          })),
-      );
+  rows(): StoredState[] {
+    return this.statesIn(ALL_ROWS);
+  }
+
+  /** The latest state of each cell at each running node, which may be only accepted. */
+  states(): StoredState[] {
+    const latest = new Map<string, StoredState>();
+    for (const state of [...this.rows(), ...this.statesIn(ALL_AGREEMENTS)]) {
+      const place = `${state.node} ${state.row}`;
+      latest.set(place, agreed.merge(latest.get(place), state) as StoredState);
+    }
+    return [...latest.values()];
+  }
+
+  private statesIn({ from, to }: typeof ALL_ROWS): StoredState[] {
+    const statesAt = (node: string) =>
+      this.storage(node)
+        .scan(from, to, 10_000, 2 ** 30)
+        .flatMap(({ key, value }) => {
+          const [row, state] = [rowOfAgreementKey(key), stateInRecord(key, value)];
+          return state ? { ...(agreed.decode(state) as Agreed), key: textOf(keyOfRow(row)) as string, node, row } : [];
+        });
+    return this.ids.filter((node) => this.runs(node)).flatMap(statesAt);
   }
 
   get hasSlots(): boolean {

@@ -175,3 +175,12 @@ test("transactions begin when all members can, and only they make a store need t
   const flags = cluster.states().flatMap((state) => (state.key === "untouched" ? agreed.encode(state)[1] : []));
   assert.deepEqual(flags, [0, 0, 0]);
 });
+
+test("a busy key keeps few names beside its value, and still recognizes its first call", () => {
+  const cluster = TransactionCluster.started();
+  const commit = (serial: number) =>
+    cluster.transact("n1", { writes: [putOf("a", "1")], id: changeIdOf(`${serial}`, { kind: "delete" }) });
+  const [first] = Array.from({ length: 60 }, (_, serial) => commit(serial));
+  assert.ok(cluster.states().every(({ calls }) => (calls?.count ?? 0) < 40));
+  assert.deepEqual(commit(0), first);
+});

@@ -1,0 +1,116 @@
+/**
+ * Chooses the replica that proposes a change. Paxos lets any of them propose, so this is only about cost.
+ *
+ * A key's usual proposer is its first replica. But the keys of a transaction share their messages only if they have the
+ * same proposer, so its coordinator *takes over* the keys that nobody else is changing. Each replica remembers who has
+ * sent a key's highest ballot, and sends further requests there, because a second proposer would outbid the first.
+ */
+
+import { bytesToMapKey } from "../../util/bytes.js";
+import { TransientMap } from "../../util/transient-map.js";
+import type { CoordinatorParts, ProposerChoice, Takeover } from "../coordinator/coordinator.js";
+import { headOf } from "../crdt/agreed.js";
+import { compareStamps, type Stamp } from "../crdt/stamp.js";
+import type { NodeId } from "../ports.js";
+import { unlessUnusable } from "../replica/damage.js";
+import { bucketOfRow, isRow, placementOfRow } from "../replica/rows.js";
+import type { Accept, Prepare } from "../rpc/agreement-messages.js";
+import { PROMISED_MS_MAX } from "./agreed-cells.js";
+import { acceptorsOf } from "./proposer.js";
+
+/** Clients send single writes to the first replica, so these follow another proposer only so long after a transaction. */
+const WRITES_FOLLOW_MS = 3000;
+/** For how long after a takeover further ones are expected in its bucket. */
+const TAKEOVERS_EXPECTED_MS = 600_000;
+/** The most keys, and the most buckets, that are remembered. */
+const REMEMBERED_MAX = 10_000;
+
+interface LastProposersParts extends Pick<CoordinatorParts, "self" | "clock" | "ring" | "isAlive"> {
+  /** Whether all members follow the last proposer. Those of earlier releases would keep outbidding it. */
+  readonly doAllFollow: () => boolean;
+}
+
+interface LastProposer {
+  readonly node: NodeId;
+  readonly ballot: Stamp;
+  readonly atMs: number;
+  /** Whether the last state had the slot of a transaction, and when one last had. */
+  readonly hasSlot: boolean;
+  readonly slotAtMs: number;
+}
+
+export class LastProposers implements ProposerChoice {
+  private readonly byRow = new TransientMap<string, LastProposer>();
+  private readonly takeoverAtMs = new TransientMap<string, number>();
+
+  constructor(private readonly parts: LastProposersParts) {}
+
+  /** Promises count too: a proposer whose conditions keep failing sends no state, but outbids others all the same. */
+  observe(from: NodeId, request: Prepare | Accept): void {
+    if (request.kind === "prepare") {
+      for (const { row, ballot } of request.rows) if (ballot !== undefined) this.note(from, row, ballot);
+      return;
+    }
+
+    const { ring, clock, isAlive } = this.parts;
+    for (const { row, state } of request.proposals) {
+      const head = unlessUnusable(() => headOf(state), undefined);
+      if (head !== undefined) this.note(from, row, head.stamp, head.hasSlot);
+      // The acceptor has not checked the row yet.
+      if (!head?.hasSlot || !isRow(row) || placementOfRow(row) >= ring.placements) continue;
+      if (from !== acceptorsOf(ring, row).prepareSet.find(isAlive))
+        remember(this.takeoverAtMs, bucketOfRow(row), clock.nowMs());
+    }
+  }
+
+  ordered(row: Uint8Array, replicas: NodeId[], isSingleWrite: boolean, takeover?: Takeover): NodeId[] {
+    const chosen = this.choose(row, isSingleWrite, takeover);
+    if (chosen === undefined || replicas.indexOf(chosen) <= 0 || !this.parts.doAllFollow()) return replicas;
+    return [chosen, ...replicas.filter((node) => node !== chosen)];
+  }
+
+  isOutbid(row: Uint8Array, ballot: Stamp): boolean {
+    const last = this.lastOf(bytesToMapKey(row));
+    return last !== undefined && compareStamps(last.ballot, ballot) > 0;
+  }
+
+  expectsTakeovers(bucket: string): boolean {
+    const atMs = this.takeoverAtMs.get(bucket);
+    return atMs !== undefined && this.parts.clock.nowMs() - atMs < TAKEOVERS_EXPECTED_MS;
+  }
+
+  /** Returns undefined for the first replica. */
+  private choose(row: Uint8Array, isSingleWrite: boolean, takeover: Takeover | undefined): NodeId | undefined {
+    const { self, clock } = this.parts;
+    const last = this.lastOf(bytesToMapKey(row));
+    if (last === undefined) return takeover === undefined ? undefined : self;
+
+    const doWritesFollow = clock.nowMs() - last.slotAtMs < WRITES_FOLLOW_MS;
+    if (isSingleWrite && !doWritesFollow) return undefined;
+    // Requests may be parked behind a slot at its proposer, where only the step that frees it wakes them.
+    return takeover === "unlocked" && doWritesFollow && !last.hasSlot ? self : last.node;
+  }
+
+  private note(node: NodeId, row: Uint8Array, ballot: Stamp, hasSlot?: boolean): void {
+    const name = bytesToMapKey(row);
+    const last = this.lastOf(name);
+    if (last !== undefined && compareStamps(ballot, last.ballot) < 0) return;
+
+    const atMs = this.parts.clock.nowMs();
+    const slotAtMs = hasSlot ? atMs : (last?.slotAtMs ?? Number.NEGATIVE_INFINITY);
+    remember(this.byRow, name, { node, ballot, atMs, hasSlot: hasSlot ?? last?.hasSlot ?? false, slotAtMs });
+  }
+
+  /** A proposer is followed for as long as it keeps its promised ballot. */
+  private lastOf(name: string): LastProposer | undefined {
+    const last = this.byRow.get(name);
+    return last !== undefined && this.parts.clock.nowMs() - last.atMs <= PROMISED_MS_MAX ? last : undefined;
+  }
+}
+
+/** Sets an entry, and makes room by forgetting the one that was set longest ago. */
+function remember<Value>(map: TransientMap<string, Value>, name: string, value: Value): void {
+  map.delete(name);
+  map.set(name, value);
+  if (map.size > REMEMBERED_MAX) map.deleteOldest();
+}

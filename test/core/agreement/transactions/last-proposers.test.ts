@@ -1,0 +1,177 @@
+/** Which replica proposes: what that saves, and that requests still get through when proposers meet or die. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { acceptorsOf } from "../../../../src/core/agreement/proposer.js";
+import { keepersOf } from "../../../../src/core/agreement/tickets/request-ticket.js";
+import { locate } from "../../../../src/core/coordinator/coordinator.js";
+import { changeIdOf } from "../../../../src/core/coordinator/update.js";
+import { EMPTY_CONTEXT } from "../../../../src/core/crdt/causal-context.js";
+import type { Message } from "../../../../src/core/rpc/messages.js";
+import type { SimClusterOptions } from "../../../../src/sim/sim-cluster.js";
+import { Contention } from "./contention.js";
+import { keyOf, kindOf, putOf, QUORUM, TransactionCluster } from "./transaction-cluster.js";
+
+class Scene extends TransactionCluster {
+  private serial = 0;
+
+  constructor(options: Partial<SimClusterOptions> = {}, earlierRelease?: string) {
+    super(options);
+    if (earlierRelease !== undefined) this.network.lacking.set(earlierRelease, ["last-proposer"]);
+    this.startAll();
+  }
+
+  rowOf(key: string): Uint8Array {
+    return locate(this.partsOf("n1").coordinators.single, keyOf(key)).row;
+  }
+
+  /** New keys whose first replica is n1. */
+  newKeys(count: number): [string, ...string[]] {
+    const keys: string[] = [];
+    while (keys.length < count) {
+      const key = `key-${this.serial++}`;
+      if (acceptorsOf(this.member("n1").ring, this.rowOf(key)).prepareSet[0] === "n1") keys.push(key);
+    }
+    return keys as [string, ...string[]];
+  }
+
+  callOn(keys: readonly string[]) {
+    return { writes: keys.map((key) => putOf(key, "1")), id: changeIdOf(`${this.serial++}`, { kind: "delete" }) };
+  }
+
+  /** How many proposals a successful request forwards to other nodes, and how many promises it asks of them. */
+  costOf(request: () => Parameters<typeof kindOf>[0]): { forwarded: number; prepares: number } {
+    return costIn(this, () => {
+      assert.equal(kindOf(request()), "ok");
+      this.run(50);
+    });
+  }
+
+  commit(at: string, keys: readonly string[]) {
+    return this.costOf(() => this.transact(at, this.callOn(keys)));
+  }
+}
+
+function costIn(cluster: TransactionCluster, run: () => void) {
+  const cost = { forwarded: 0, prepares: 0 };
+  const stop = cluster.lose((message: Message) => {
+    if (message.kind === "propose") cost.forwarded++;
+    if (message.kind === "prepare" && message.rows[0]?.ballot !== undefined) cost.prepares++;
+    return false;
+  });
+  run();
+  stop();
+  return cost;
+}
+
+test("a coordinator proposes for idle keys itself, and others follow it while it keeps its promises", () => {
+  const scene = new Scene();
+  const keys = scene.newKeys(10);
+  assert.deepEqual(scene.commit("n2", keys), { forwarded: 0, prepares: 4 });
+  assert.deepEqual(scene.commit("n1", keys), { forwarded: 20, prepares: 0 });
+  scene.run(31_000);
+  assert.deepEqual(scene.commit("n3", keys), { forwarded: 0, prepares: 4 });
+});
+
+test("single writes follow a transaction for three seconds, and then return to the first replica", () => {
+  const scene = new Scene();
+  const keys = scene.newKeys(2);
+  const put = () => scene.costOf(() => scene.put("n1", keys[0], "2"));
+  scene.commit("n2", keys);
+  assert.deepEqual(put(), { forwarded: 1, prepares: 0 });
+  scene.run(3000);
+  assert.deepEqual(put(), { forwarded: 0, prepares: 2 });
+});
+
+test("a read that has to ask the proposer leaves it its ballot", () => {
+  const scene = new Scene();
+  const keys = scene.newKeys(2);
+  const call = scene.callOn(keys);
+  const expiresAtMs = Math.floor(scene.clock.wallMs()) + 50;
+  const writes = call.writes.map((write) => ({ ...write, op: { ...write.op, expiresAtMs } }));
+  scene.costOf(() => scene.transact("n2", { ...call, writes }));
+  assert.deepEqual(
+    scene.costOf(() => scene.get("n3", keys[0])),
+    { forwarded: 1, prepares: 0 },
+  );
+});
+
+test("beside a member of an earlier release, and without an idempotency key, the first replica proposes", () => {
+  const mixed = new Scene({}, "n3");
+  assert.equal(mixed.commit("n2", mixed.newKeys(2)).forwarded, 4);
+  const scene = new Scene();
+  const { writes } = scene.callOn(scene.newKeys(2));
+  assert.equal(scene.costOf(() => scene.transact("n2", { writes })).forwarded, 4);
+});
+
+test("a proposer that has died is not followed", () => {
+  const scene = new Scene();
+  const keys = scene.newKeys(2);
+  scene.commit("n2", keys);
+  scene.crash("n2");
+  scene.commit("n3", keys);
+  assert.deepEqual(scene.commit("n1", keys), { forwarded: 0, prepares: 0 });
+});
+
+test("a late message with a lower ballot, or a malformed one, does not change who is followed", () => {
+  const scene = new Scene();
+  const keys = scene.newKeys(2);
+  const row = scene.rowOf(keys[0]);
+  const { lastProposers } = scene.partsOf("n1").agreement;
+  scene.commit("n2", keys);
+  lastProposers.observe("n3", { kind: "prepare", rows: [{ row, ballot: { timeUs: 1, actor: 1n } }] });
+  lastProposers.observe("n3", { kind: "accept", proposals: [{ row, state: Uint8Array.of(8, 16), next: undefined }] });
+  assert.equal(scene.commit("n1", keys).prepares, 0);
+});
+
+test("transactions and writes without an idempotency key that race for idle keys all learn their outcome", () => {
+  const scene = new Scene({ nodes: 4, spares: 1 });
+  scene.commit("n2", scene.newKeys(2));
+  const outcomes: string[] = [];
+  const note = (outcome: Parameters<typeof kindOf>[0]) => void outcomes.push(kindOf(outcome));
+  for (let round = 1; round <= 5; round++) {
+    const keys = scene.newKeys(2);
+    for (const at of ["n1", "n2", "n3"]) {
+      const write = { ...putOf(keys[round % 2] as string, "2"), ...QUORUM, context: EMPTY_CONTEXT };
+      scene.begin(at, scene.callOn(keys), note);
+      for (const delayMs of [0, 2, 4]) scene.clock.after(delayMs, () => scene.member(at).write(write, note));
+    }
+    scene.runUntil(() => outcomes.length === 12 * round);
+  }
+  assert.deepEqual([...new Set(outcomes)], ["ok"]);
+});
+
+test("a write without an idempotency key learns its outcome after a takeover between its two rounds", () => {
+  const scene = new Scene();
+  scene.commit("n2", scene.newKeys(2));
+  const keys = scene.newKeys(2);
+  const distancesMs: Record<string, number> = { "n1,n2": 200, "n1,n3": 20 };
+  scene.network.distanceMs = (from, to) => distancesMs[[from, to].sort().join()] ?? 0;
+  scene.clock.after(30, () => scene.begin("n2", scene.callOn(keys)));
+  assert.equal(kindOf(scene.put("n1", keys[0], "2")), "ok");
+});
+
+test("a coordinator gives way to a first replica that keeps outbidding it", () => {
+  const scene = new Scene();
+  const keys = scene.newKeys(2);
+  const keepFailing = (key: string): void => {
+    const unmet = putOf(key, "2", { condition: { kind: "present" } });
+    scene.member("n1").write({ ...unmet, ...QUORUM, context: EMPTY_CONTEXT }, ({ ok }) => ok || keepFailing(key));
+  };
+  scene.network.distanceMs = (from, to) => (from === "n2" || to === "n2" ? 20 : 2);
+  keys.forEach(keepFailing);
+  scene.commit("n2", keys);
+});
+
+test("the keeper takes contended keys over, so the transactions that it coordinates forward nothing", () => {
+  const contention = new Contention(1);
+  const { cluster } = contention;
+  const parts = cluster.partsOf("n1").coordinators.single;
+  const at = keepersOf(parts, [locate(parts, keyOf("k0"))]).slice(0, 1);
+  for (let index = 0; index < 6; index++) cluster.put("n1", `k${index}`, "0");
+  const tally = contention.add(6, { style: "transaction", keys: 2, of: 6, at });
+  cluster.runUntil(() => tally.commits >= 40);
+  assert.deepEqual(
+    costIn(cluster, () => cluster.runUntil(() => tally.commits >= 60)),
+    { forwarded: 0, prepares: 0 },
+  );
+});

@@ -1,0 +1,120 @@
+/** Defects in the choice of a proposer, and around locks that are in no row: each lacks one guard. */
+
+import type { DirectedMutant } from "./mutant.js";
+
+const CHOICE = "core/agreement/last-proposers.js";
+const PROPOSER = "core/agreement/proposer.js";
+const ACCEPTOR = "core/replica/acceptor.js";
+const FOLLOWING = "core/agreement/transactions/last-proposers.test";
+const LOCKS = "core/agreement/transactions/accepted-locks.test";
+
+export const PROPOSER_MUTANTS: readonly DirectedMutant[] = [
+  {
+    name: "follows-dead-proposer",
+    defect: "requests go only to the last proposer, even if that is down",
+    killedBy: [FOLLOWING, "has died"],
+    edits: [
+      {
+        file: CHOICE,
+        find: "const chosen = this.choose(row, isSingleWrite, takeover);",
+        replace: "const chosen = this.choose(row, isSingleWrite, takeover); if (chosen) return [chosen];",
+      },
+    ],
+  },
+  {
+    name: "follows-lower-ballot",
+    defect: "a late message makes its sender the last proposer",
+    killedBy: [FOLLOWING, "lower ballot"],
+    edits: [{ file: CHOICE, find: "compareStamps(ballot, last.ballot) < 0", replace: "false" }],
+  },
+  {
+    name: "reads-go-to-first-replica",
+    defect: "a read takes the ballot from the last proposer",
+    killedBy: [FOLLOWING, "leaves it its ballot"],
+    edits: [
+      {
+        file: "core/agreement/forwarded-proposal.js",
+        find: "this.candidates = ",
+        replace: "this.candidates = order.wanted === READING ? replicas : ",
+      },
+    ],
+  },
+  {
+    name: "takeover-ignores-old-members",
+    defect: "keys are taken over beside members that do not follow",
+    killedBy: [FOLLOWING, "earlier release"],
+    edits: [{ file: CHOICE, find: "!this.parts.doAllFollow()", replace: "false" }],
+  },
+  {
+    name: "writes-follow-for-ever",
+    defect: "single writes of a busy key never return to its first replica",
+    killedBy: [FOLLOWING, "for three seconds"],
+    edits: [{ file: CHOICE, find: "isSingleWrite && !doWritesFollow", replace: "false" }],
+  },
+  {
+    name: "keeper-takes-nothing-over",
+    defect: "the keeper forwards the steps of contended keys",
+    killedBy: [FOLLOWING, "the keeper takes"],
+    edits: [{ file: CHOICE, find: 'takeover === "unlocked"', replace: "false" }],
+  },
+  {
+    name: "outbid-writes-lack-ids",
+    defect: "a takeover leaves the outcome of a single write unknown",
+    killedBy: [FOLLOWING, "between its two rounds"],
+    edits: [{ file: "core/agreement/agreement.js", find: "if (this.needsId)", replace: "if (false)" }],
+  },
+  {
+    name: "proposer-never-gives-way",
+    defect: "a coordinator is outbid until its deadline",
+    killedBy: [FOLLOWING, "gives way"],
+    edits: [{ file: PROPOSER, find: "if (this.shouldGiveWay)", replace: "if (false)" }],
+  },
+  {
+    name: "upkeep-deletes-accepted-lock",
+    defect: "upkeep deletes a lock that is in no row",
+    killedBy: [LOCKS, "upkeep still resolves"],
+    edits: [
+      {
+        file: ACCEPTOR,
+        find: "const decided = stampOf(inRow);",
+        replace: "const decided = stampOf(accepted?.slot ? accepted : inRow);",
+      },
+    ],
+  },
+  {
+    name: "collects-under-accepted-lock",
+    defect: "a tombstone is collected although a lock lies on it",
+    killedBy: [LOCKS, "may not be collected"],
+    edits: [{ file: ACCEPTOR, find: ' && this.recordOf(row, "latest") === undefined', replace: "" }],
+  },
+  {
+    name: "move-drops-accepted-lock",
+    defect: "new replicas do not copy a lock that is in no row",
+    killedBy: [LOCKS, "wholly new replicas"],
+    edits: [
+      {
+        file: ACCEPTOR,
+        find: "compareStamps(stampOf(accepted), stampOf(ours.accepted)) <= 0",
+        replace: "accepted?.slot || compareStamps(stampOf(accepted), stampOf(ours.accepted)) <= 0",
+      },
+    ],
+  },
+  {
+    name: "record-stays-out-of-rows",
+    defect: "the value of a first key is not merged with its record",
+    killedBy: [LOCKS, "gets into rows"],
+    edits: [{ file: PROPOSER, find: 'hasSameValue && next.slot?.kind === "lock"', replace: "next.slot !== undefined" }],
+  },
+  {
+    name: "value-under-lock-stays-out-of-rows",
+    defect: "a value is not merged if the next lock shares its round",
+    killedBy: [LOCKS, "shares its round"],
+    edits: [{ file: PROPOSER, find: "!isOnlyLock ||", replace: 'next.slot?.kind !== "lock" ||' }],
+  },
+  {
+    name: "missed-lock-stays-out-of-rows",
+    defect: "a replica that was down never gets a lock",
+    killedBy: [LOCKS, "its disk is full"],
+    edits: [{ file: PROPOSER, find: " || isMissed()", replace: "" }],
+  },
+];
