@@ -5,7 +5,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
-import { nextCutMs } from "../../src/core/config/archive.js";
+import { ARCHIVE_STEP_MS, nextCutMs } from "../../src/core/config/archive.js";
 import { eventually, thinkTime } from "../eventually.js";
 import { DETECTS_FAILURES } from "../patience.js";
 import { ProcessCluster } from "../process-cluster.js";
@@ -36,8 +36,8 @@ const hasFile = (node: string, atMs: number) =>
   );
 
 /** Writes keys, and gives two accounts the same value, until a new cut can be restored. Returns that cut. */
-async function writeAcrossCut(): Promise<number> {
-  const cutMs = nextCutMs(Date.now() + 1000);
+async function writeAcrossCut(earliestMs = 0): Promise<number> {
+  const cutMs = nextCutMs(Math.max(earliestMs, Date.now() + 1000));
   await eventually(async () => {
     const write = { beganMs: Date.now(), endedMs: Number.POSITIVE_INFINITY };
     const key = String(history.push(write) - 1);
@@ -87,11 +87,12 @@ test("a cut has the writes before it and none after it, also across an orderly r
   await cluster.startAll();
   assert.match(await status(), /archive of n1, n2 and n3 is new/);
   await command("backup", backups);
+  const backedUpMs = Date.now();
   await cluster.kill("n2", "SIGTERM");
   await cluster.startAll();
   assert.doesNotMatch(await status(), /The archive/);
 
-  firstMs = await writeAcrossCut();
+  firstMs = await writeAcrossCut(backedUpMs + ARCHIVE_STEP_MS);
   await eventually(() => hasFile("n3", firstMs));
   await assertState(firstMs, "archive");
   const metrics = String((await cluster.call("GET", "n1", "/metrics")).body);

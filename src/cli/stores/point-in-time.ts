@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { CUT_SKEW_MS_MAX, lastCutMs } from "../../core/config/archive.js";
+import { kindOfStoredType } from "../../core/replica/stored-buckets.js";
 import { runsIn } from "../../server/archive/files.js";
 import { type Folded, fold } from "../../server/archive/fold.js";
 import { includes, meetsEveryQuorum, periodsOf, type Replay, replaysOf } from "../../server/archive/reach.js";
@@ -161,10 +162,13 @@ export class PointInTime {
       for (const [node, { backup }] of this.folded) parts.push(new OpenPart(this.dir, node, backup));
       const coverage = withRemedy(this.dir, () => new Coverage(parts));
       const noted = parts.flatMap(({ buckets }) => buckets);
-      const only = bucket === undefined ? undefined : bucketInBackup(bucket, coverage, noted)?.placement;
+      const only = bucket === undefined ? undefined : bucketInBackup(bucket, coverage, noted);
+      // The outcome of a transaction may lie in any other agreed bucket.
+      const related = noted.filter(({ type }) => only?.kind.isAgreed && kindOfStoredType(type).isAgreed);
+      const placements = only && new Set([only, ...related].map(({ placement }) => placement));
 
       const lacking = new Set<string>();
-      for (const placement of only === undefined ? coverage.layout.owners.keys() : [only]) {
+      for (const placement of placements ?? coverage.layout.owners.keys()) {
         for (let partition = 0; partition < coverage.partitions; partition++) {
           const { owners, ready } = coverage.of(placement, partition);
           const readyNodes = ready.map(({ part }) => part.node);
