@@ -37,7 +37,7 @@ const BEHIND: readonly (readonly [lines: string, ...mistakes: string[]])[] = [
   [
     "xyz: 3",
     "6:1: xyz: expected one of cluster, replication, partitions, data, durability, consistency, hedge, nodes, buckets, defaults, limits, security, redis, dynamodb, " +
-      'found "xyz"; remove it',
+      'archive, found "xyz"; remove it',
   ],
   ["cluster: other", "6:1: cluster: expected once, found again; it stands in line 1 already"],
   ["replication: 4", "6:14: replication: expected at most 3, the number of nodes, found 4; lower it or add nodes"],
