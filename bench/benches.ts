@@ -36,6 +36,10 @@ export const BENCHES: ReadonlyMap<string, Bench> = new Map(
       purpose: "requests, a listing, a start, a backup and a refill, with a store of 8 GB that is not cached",
       load: () => import("./size/beyond-memory.js"),
     },
+    rewind: {
+      purpose: "time and memory of a rewind of a million keys, 1 % damaged; takes --keys, --bytes (100) and --nodes",
+      load: () => import("./size/rewind.js"),
+    },
     indexes: {
       purpose: "queries and writes with a secondary index, beside Cassandra; queries among a million keys",
       load: () => import("./indexes/indexes.js"),

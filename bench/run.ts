@@ -69,9 +69,11 @@ function callOf(args: readonly string[]) {
   const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true });
   const { quick = false, profile = false, help } = values;
   const asked = positionals.flatMap((word) => (word === "all" ? [...BENCHES.keys()] : word));
+  const { keys, bytes, nodes, ...onlyOfSize } = SIZE_FLAGS;
   const owners: [readonly string[], object][] = [
     [COMPARISONS, CHOICE_FLAGS],
-    [["size"], SIZE_FLAGS],
+    [["size", "rewind"], { keys, bytes, nodes }],
+    [["size"], onlyOfSize],
     [["soak"], SOAK_FLAGS],
   ];
   for (const [names, flags] of owners) {
