@@ -142,7 +142,7 @@ test("the commands of the manual bring a dropped bucket back as it was", async (
 
   const file = join(cluster.folder, "orders.ndjson");
   const page = readFileSync(new URL("../../../docs/backup.md", import.meta.url), "utf8");
-  const section = (/^## Restore one bucket$.*?^#/ms.exec(page)?.[0] ?? "")
+  const section = (/^## Export a bucket from a backup$.*?^#/ms.exec(page)?.[0] ?? "")
     .replaceAll("/backup/shop", backups)
     .replaceAll("2026-12-20T14:00", time)
     .replaceAll("orders.ndjson", file);

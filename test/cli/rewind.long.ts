@@ -1,11 +1,16 @@
 /** `murmur bucket rewind` on real nodes: each type comes back, and a rewind that could do harm is refused. */
 import assert from "node:assert/strict";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { instantText, restorablePeriods } from "../../src/cli/stores/as-of.js";
 import { VALUE_JSON } from "../../src/core/crdt/redis-value.js";
+import { eventually } from "../eventually.js";
+import { startCluster } from "../patient-cluster.js";
 import { ProcessCluster } from "../process-cluster.js";
-import { type Ran, murmur as run } from "./harness.js";
+import { type Ran, murmur as run, temporaryFolder } from "./harness.js";
 
 const HOUR_MS = 3_600_000;
 const inHours = (hours: number) => new Date(HOUR_MS * (Math.floor(Date.now() / HOUR_MS) + hours)).toISOString();
@@ -156,6 +161,70 @@ test("a dropped bucket comes back with its settings, also if it is too large to 
   assert.deepEqual(await state(), original);
   await murmur("index create orders byTag tag,-at");
   assert.match((await murmur("find orders byTag red")).stdout, /k1/);
+});
+
+test("a record that the cluster refuses is named, and the others are rewound", async () => {
+  await murmur("bucket create redis --type redis");
+  const socket = connect(Number(new URL(cluster.url("n1")).port), "127.0.0.1");
+  for (const [key, field] of [
+    ["large", "a"],
+    ["large", "b"],
+    ["small", "a"],
+  ]) {
+    const words = ["HSET", key, field, "x".repeat(600_000)];
+    socket.write(`*4\r\n${words.map((word) => `$${word?.length}\r\n${word}\r\n`).join("")}`);
+    assert.equal(String(await once(socket, "data")), ":1\r\n");
+  }
+  socket.destroy();
+  const [folder] = await backUp("large");
+  await murmur("bucket clear redis --yes");
+
+  await refused(`bucket rewind redis --from-backup ${folder} --yes`, /large: too-large.*except for 1 record/s);
+  assert.equal((await murmur("keys redis")).stdout, "small\n");
+});
+
+test("the walkthrough of the manual runs with a token for one bucket, and its undo works", async (context) => {
+  const folder = temporaryFolder();
+  const backups = join(folder, "backups");
+  const tokens = { operator: ["admin"], pricing: ["read:prices", "write:prices"] };
+  const shop = await startCluster({ nodes: 1, tokens, archive: { folder: join(folder, "archive"), keep: "1d" } });
+  context.after(() => shop.stop());
+  const enter = async (line: string, token = shop.tokens.pricing) => {
+    const { code, stdout, stderr } = await run(line.split(" "), "y\n", {
+      MURMUR_CONFIG: shop.file,
+      MURMUR_TOKEN: token as string,
+    });
+    assert.equal(code, 0, stderr);
+    return stdout + stderr;
+  };
+  const prices = async () => (await enter("export prices")).match(/^\{.*/gm);
+  await enter(`backup ${backups}`, shop.tokens.operator);
+  for (const price of ["tea 4", "cake 6", "soup 9"]) await enter(`put prices ${price}`);
+  const good = await prices();
+  const writtenMs = Date.now();
+  const cutMs = await eventually(
+    () => restorablePeriods(backups).at(-1)?.toMs ?? 0,
+    (toMs) => toMs > writtenMs,
+  );
+
+  const page = readFileSync(new URL("../../../docs/backup.md", import.meta.url), "utf8");
+  const section = (/^## Restore one bucket$.*?^##/ms.exec(page)?.[0] ?? "")
+    .replaceAll("/backup/shop", backups)
+    .replaceAll("2026-12-20T14:02:07Z", instantText(cutMs + 7000))
+    .replaceAll("2026-12-20T14:02:00Z", instantText(cutMs));
+  let output = "";
+  let damaged = good;
+  for (const line of section.match(/(?<=^murmur ).*/gm) ?? []) {
+    damaged = await prices();
+    output += await enter(line);
+  }
+  const [, undo = "", undoTime = ""] = /to undo the rewind: murmur (.* (\S+))/.exec(output) ?? [];
+  const shown = section.replace("2026-12-20T14:09:30Z", undoTime).match(/(?<=```text\n).*?(?=\n```)/gs) ?? [];
+  assert.equal(shown.length, 2);
+  for (const line of shown.join("\n").split("\n")) assert.ok(output.includes(line), `${line}\nis not in\n${output}`);
+  assert.deepEqual(await prices(), good);
+  await enter(`${undo} --no-undo`);
+  assert.deepEqual(await prices(), damaged);
 });
 
 async function murmur(line: string, input = ""): Promise<Ran> {

@@ -2,7 +2,7 @@
  * Declares `murmur bucket create`, `list`, `set`, `clear`, `drop` and `rewind`.
  */
 import type { Command } from "commander";
-import { declare, type OnExit, withClusterOptions } from "../options.js";
+import { ARCHIVE, AS_OF, declare, type OnExit, withClusterOptions } from "../options.js";
 
 const HEDGE = ["--hedge <policy>", "when a slow read goes to one more replica, such as p95, 10ms or never"] as const;
 const HEDGE_BUDGET = ["--hedge-budget <percent>", "the most additional reads, in percent of all reads"] as const;
@@ -61,12 +61,14 @@ export function addBucketCommands(program: Command, onExit: OnExit): void {
 
 function addRewind(bucket: Command, onExit: OnExit): void {
   const rewind = declare(bucket, "rewind", "put a bucket back as it was, after a question; also after a drop", [
-    "murmur bucket rewind orders --from-backup /backup/shop --at 2026-12-20 --dry-run",
+    "murmur bucket rewind orders --from-backup /backup/shop --as-of 2026-12-20T14:02Z --dry-run",
     "murmur bucket rewind orders --from-backup /backup/shop --into old-orders",
   ])
     .argument("<name>")
     .requiredOption("--from-backup <dir>", "a folder of murmur backup, with the backups of all hosts")
     .option("--at <time>", "the last backup until this time in UTC (default: the newest)")
+    .addOption(AS_OF())
+    .addOption(ARCHIVE())
     .option("--into <bucket>", "write into this bucket, which is created if it is missing")
     .option("--prefix <text>", "only the keys that begin with this text")
     .option("--dry-run", "print and count the differences, and change nothing")

@@ -120,12 +120,16 @@ export class ProgressLine {
 
   /** Prints a message above the progress line. */
   interject(text: string): void {
-    if (this.isTerminal) invocation().stderr.write(CLEAR_LINE);
+    this.clear();
     say(text);
   }
 
   end(): void {
     clearInterval(this.timer);
+    this.clear();
+  }
+
+  clear(): void {
     if (this.isTerminal) invocation().stderr.write(CLEAR_LINE);
   }
 

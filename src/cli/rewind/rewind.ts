@@ -25,12 +25,13 @@ import {
   type WordedOptions,
 } from "../output/terminal.js";
 import { cut } from "../output/width.js";
+import { type AsOfOptions, instantText } from "../stores/as-of.js";
 import { type Comparison, LiveBucket } from "./live-bucket.js";
 import { creationOf, runCommands } from "./settings.js";
-import { freshBackup } from "./undo.js";
+import { archivedPresent, freshBackup } from "./undo.js";
 import { backedUpRecords, bytesOfRecord, inBatches, listedRecords, type PastRecord, union } from "./walk.js";
 
-interface RewindOptions extends ClusterOptions {
+interface RewindOptions extends ClusterOptions, AsOfOptions {
   readonly fromBackup: string;
   readonly at?: string;
   readonly into?: string;
@@ -58,11 +59,9 @@ export async function rewindBucket(name: string, options: RewindOptions): Promis
   const cluster = await openCluster(options);
   const status = await askJson<ClusterStatus>(cluster, "/v1/cluster");
 
-  const source = await backupSource(name, options.fromBackup, options);
-  const offSignals = onStopSignals(() => {
-    source.close();
-    process.exit(EXIT.failure);
-  });
+  const source = await backupSource(name, options.fromBackup, { ...options, archive: options.asOf && options.archive });
+  // An exit removes the temporary files of `--as-of`, which the signal itself would leave behind.
+  const offSignals = onStopSignals(() => process.exit(EXIT.failure));
   try {
     if (source.cluster !== status.cluster && options.into === undefined)
       throw failure(
@@ -93,12 +92,13 @@ class Rewind {
     const { options, source, cluster, target, counts } = this;
     const pastMs = Math.max(...source.coverage.members.map(({ timeMs }) => timeMs));
     // The time is spelt out, because a later run may find a newer backup.
-    const same = { at: new Date(pastMs).toISOString().replace(".000", ""), into: options.into };
+    const same = { ...(source.asOf ? { "as-of": source.asOf } : { at: instantText(pastMs) }), into: options.into };
     const fresh = freshBackup(options.fromBackup, status, pastMs);
     const live = new LiveBucket(cluster, status, target, options.consistency);
     const creation = await creationOf(cluster, live, source, options);
 
     const differences = await this.compare(creation.length === 0 ? live : undefined);
+    // A prefix without keys does not mean that the bucket was empty.
     source.sayFindings(options.prefix === undefined ? counts.create + counts.update + counts.equal : 1);
     const changes = (["create", "update", "delete"] as const).map(
       (change) => `${grouped(counts[change])} to ${change}`,
@@ -109,16 +109,13 @@ class Rewind {
 
     // Nothing is at risk in a bucket without values, or in a copy that is only completed.
     const needsUndo = options.undo && counts.update + counts.delete + (target === this.name ? counts.equal : 0) > 0;
-    if (needsUndo && fresh === undefined) {
-      const backup = commandLine("backup", [options.fromBackup], { config: options.config });
-      const sentence = "nothing was changed, because no fresh backup could undo the rewind (--no-undo does without)";
-      throw failure(
-        `${sentence}; run the first command on each host, and then the second:\n${backup}\n${this.command(this.name, same)}`,
-      );
-    }
-    if (!options.yes)
-      await confirm(`Make these changes to the bucket ${target} of the cluster ${shown(status.cluster)}?`, "changed");
-    const undo = needsUndo ? fresh && this.command(target, fresh) : undefined;
+    const isArchived = needsUndo && status.archive !== undefined && source.cluster === status.cluster;
+    if (needsUndo && !isArchived && fresh === undefined) this.demandBackup(same);
+    const question = `Make these changes to the bucket ${target} of the cluster ${shown(status.cluster)}?`;
+    if (!options.yes) await confirm(question, "changed");
+
+    const archived = isArchived ? await archivedPresent(options.fromBackup, target, options.archive) : undefined;
+    const undo = needsUndo ? this.command(target, archived ?? fresh ?? this.demandBackup(same)) : undefined;
     if (undo !== undefined) say(`to undo the rewind: ${undo}`);
     say(`after an interruption: ${this.command(this.name, { ...same, "no-undo": true })}`);
 
@@ -135,7 +132,7 @@ class Rewind {
   private async compare(live: LiveBucket | undefined): Promise<PastRecord[] | undefined> {
     const kept: PastRecord[] = [];
     let bytes = 0;
-    await withProgress("compared", inBatches(this.walk(live), BATCH_READS), async (batch) => {
+    await withProgress("compared", inBatches(this.walk(live), BATCH_READS), async (batch, line) => {
       const comparisons =
         live?.compare(batch) ?? batch.map((each) => ({ ...each, present: [], corrections: each.past }));
       for await (const comparison of comparisons) {
@@ -152,6 +149,7 @@ class Rewind {
         bytes += bytesOfRecord(comparison);
         if (bytes <= KEPT_BYTES_MAX) kept.push({ address, past });
         if (!this.options.dryRun) continue;
+        line.clear();
         if (this.options.json) printJson({ change, ...address });
         else print(`${change} ${addressText(address)}: ${preview(present)} -> ${preview(past)}`);
       }
@@ -177,9 +175,16 @@ class Rewind {
     return live === undefined ? backedUp : union(backedUp, listedRecords(live.reader, this.options.prefix));
   }
 
+  private demandBackup(same: WordedOptions): never {
+    const backup = commandLine("backup", [this.options.fromBackup], { config: this.options.config });
+    const sentence = "nothing was changed, because no fresh backup could undo the rewind (--no-undo does without)";
+    const remedy = "run the first command on each host, and then the second";
+    throw failure(`${sentence}; ${remedy}:\n${backup}\n${this.command(this.name, same)}`);
+  }
+
   private command(bucket: string, own: WordedOptions): string {
-    const { fromBackup, prefix, consistency, config, node, tokenFile, ca } = this.options;
-    const kept = { prefix, consistency, config, node, "token-file": tokenFile, ca };
+    const { fromBackup, archive, prefix, consistency, config, node, tokenFile, ca } = this.options;
+    const kept = { archive, prefix, consistency, config, node, "token-file": tokenFile, ca };
     return commandLine("bucket rewind", [bucket], { "from-backup": fromBackup, ...own, ...kept });
   }
 }
