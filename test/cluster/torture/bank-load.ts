@@ -42,6 +42,11 @@ const ACCOUNTS = Array.from({ length: 12 }, (_, index) => `account-${index}`);
 const UNUSED: Account = { balance: 100, serial: 0, change: -1 };
 const GAP_MS_MAX = 50;
 
+/** By how much the accounts that have a value miss their sum. */
+export function surplusOf(accounts: readonly Pick<Account, "balance">[]): number {
+  return accounts.reduce((total, { balance }) => total + balance - UNUSED.balance, 0);
+}
+
 export class BankLoad {
   readonly tally: BankTally = { transfers: 0, sums: 0, singles: 0, unknown: 0, refused: 0 };
   private readonly changes: Change[] = [];
@@ -54,6 +59,7 @@ export class BankLoad {
     private readonly bucket: string,
     private readonly violations: string[],
     private readonly bounds: { readonly timeoutMs: number },
+    private readonly token?: string,
   ) {}
 
   begin(nodes: readonly string[], random: (label: string) => Random, clients: number): void {
@@ -69,7 +75,7 @@ export class BankLoad {
 
   /** Reads all accounts once more. That must succeed, so no account may have stayed locked. */
   async audit(nodes: readonly string[], withinMs: number): Promise<void> {
-    const db = new MurmurClient({ nodes });
+    const db = new MurmurClient({ nodes, token: this.token });
     const untilMs = performance.now() + withinMs;
     const { sums } = this.tally;
     while (this.tally.sums === sums && this.violations.length === 0) {
@@ -87,11 +93,11 @@ export class BankLoad {
 
   /** Expects no more than what was known at an earlier time, because a backup of that time was restored. */
   setBack(known: Serials): void {
-    for (const [key, changes] of this.made) changes.length = (known.get(key) as number) + 1;
+    for (const [key, changes] of this.made) changes.length = (known.get(key) ?? -1) + 1;
   }
 
   private async work(nodes: readonly string[], random: Random): Promise<void> {
-    const db = new MurmurClient({ nodes });
+    const db = new MurmurClient({ nodes, token: this.token });
     while (!this.isOver && this.violations.length === 0) {
       await this.once(db, random).catch((error) => this.onError(error));
       await sleep(fraction(random) * GAP_MS_MAX);

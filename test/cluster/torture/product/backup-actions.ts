@@ -34,17 +34,18 @@ export async function backUp(operator: Operator): Promise<Backup> {
     },
   ])) as Period;
   const buckets = [...site.buckets.values()];
-  const settings = new Map(buckets.map((bucket) => [bucket.name, bucket.settings]));
-  site.backup = { folder, period, settings, tokens: [...site.tokens.keys()] };
+  site.backup = { folder, period, ...site.known() };
   for (const bucket of buckets) if (!bucket.settings.isDropped) await exportOf(operator, bucket, folder, period);
   return site.backup;
 }
 
-/** Sets the cluster back to the last backup, with the cluster file of that time. */
-export async function restore(operator: Operator): Promise<void> {
+/** Sets the cluster back to the last backup or to a cut, with the cluster file of that time. */
+export async function restore(operator: Operator, cut?: Backup): Promise<void> {
   const { site, random } = operator;
-  const { folder, period, settings, tokens } = site.backup ?? (await backUp(operator));
+  const { folder, asOf, period, settings, tokens } = cut ?? site.backup ?? (await backUp(operator));
   const buckets = [...site.buckets.values()];
+  await site.past.end();
+  site.past.bank.setBack(new Map());
   await operator.workloads.without([...site.buckets.keys()], async () => {
     const whileStopped = async () => {
       for (const bucket of buckets) {
@@ -55,7 +56,9 @@ export async function restore(operator: Operator): Promise<void> {
       for (const [name, { isRevoked }] of site.tokens)
         if (!isRevoked && !tokens.includes(name)) site.tokens.delete(name);
       site.writeFile();
-      await site.anyDoors(random).command("restore", [folder, "--replace"]);
+      const words = [folder, "--replace", ...optionsOf({ "as-of": asOf })];
+      const { stdout } = await site.anyDoors(random).command("restore", words);
+      site.past.hasWholeBank &&= JSON.parse(stdout).wholeTransactions;
     };
     await operator.acting(() => restart(site, site.cluster.ids, whileStopped));
     for (const bucket of buckets) await expectSettings(site, bucket);
@@ -92,7 +95,7 @@ export async function bringBack(operator: Operator, backup: Backup | undefined):
 }
 
 /** Exports from the cluster, or from this folder of backups. The result must fit the model of `period`, or the present one. */
-async function exportOf(
+export async function exportOf(
   operator: Operator,
   { name, model }: Bucket,
   folder?: string,
@@ -110,7 +113,7 @@ async function exportOf(
 }
 
 /** Runs the commands that an export has printed, at any node. */
-async function follow(operator: Operator, advice: string): Promise<void> {
+export async function follow(operator: Operator, advice: string): Promise<void> {
   operator.say(advice.trim());
   for (const [, command, words] of advice.matchAll(/^murmur (\w+ \w+) (.*?)(?: --node \S+)?$/gm)) {
     await operator.order([(doors) => doors.command(command as Drawn<"command">, (words as string).split(" "))]);

@@ -25,6 +25,8 @@ const KINDS = {
 } as const satisfies Record<string, Traits>;
 export type BucketKind = keyof typeof KINDS;
 
+/** The bucket of the accounts in an episode with an archive. No step touches it. */
+export const BANK = "bank";
 export const INDEX = "byTag";
 /** They differ by more than any clock is off, so an expiry tells which of them a value has got. */
 export const TTLS = ["1h", "5h", "30h"];
@@ -127,5 +129,8 @@ export function fileSettingsOf(buckets: readonly Bucket[]): object {
   const fitting = buckets.filter(({ settings: { declared } }) => !declared || traitsOf(declared.kind).redisShapes);
   const rules = fitting.map(({ name }) => ({ keys: `${name}:*`, bucket: name }));
   // A new bucket can only have a replication that the cluster uses already.
-  return { buckets: { unused: { replication: FEWER_REPLICAS }, ...Object.fromEntries(entries) }, redis: { rules } };
+  return {
+    buckets: { unused: { replication: FEWER_REPLICAS }, [BANK]: { writes: "agreed" }, ...Object.fromEntries(entries) },
+    redis: { rules },
+  };
 }

@@ -142,6 +142,10 @@ export async function upgrade(operator: Operator): Promise<void> {
     };
     await operator.acting(() => restart(site, [id], install));
   }
+  if (!site.script.hasArchive || site.isArchiving) return;
+  site.isArchiving = true;
+  site.writeFile();
+  await roll(operator);
 }
 
 /** Adds a spare node, or lets it take the place of a member. */

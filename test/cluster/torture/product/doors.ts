@@ -110,7 +110,8 @@ export class Doors {
 
   command(name: Drawn<"command">, words: readonly string[] = [], input = ""): Promise<Ran> {
     const { url, file, token } = this.options;
-    const place = ON_FILES.includes(name) ? ["--config", file] : words.includes("--from-backup") ? [] : ["--node", url];
+    const needsNoNode = name === "export" && words.includes("--from-backup");
+    const place = ON_FILES.includes(name) ? ["--config", file] : needsNoNode ? [] : ["--node", url];
     const argv = [...name.split(" "), ...words, ...place, ...(name === "export" ? [] : ["--json"])];
     const answer = murmur(argv, input, { MURMUR_TOKEN: token }).then((ran) => {
       if (ran.code === 0 || (name === "get" && ANSWERS_OF_GET.includes(ran.code as number))) return ran;

@@ -17,6 +17,7 @@ import * as nodes from "./cluster-actions.js";
 import { lastRelease } from "./earlier-release.js";
 import { checkAll, checkLogs } from "./final-checks.js";
 import { Operator } from "./operator.js";
+import { checkPast, rewind } from "./rewind-actions.js";
 import { type Action, isAction, type Script, type Step, TABLE } from "./script.js";
 import { expectSameStep } from "./settings-check.js";
 import { Site, Violation } from "./site.js";
@@ -73,6 +74,7 @@ const RULES: Readonly<Record<Action, ActionRule>> = {
     locks: ["all buckets", "disks", "tokens"],
     drops: true,
   },
+  rewind: { perform: rewind, onTable: "skipped", locks: ["all buckets", "disks", "tokens"], drops: true },
   token: { perform: nodes.token, locks: ["tokens"], repeats: true },
   repair: { perform: nodes.repair },
   "add node": { perform: nodes.addNode, locks: ["nodes", "disks"] },
@@ -140,7 +142,7 @@ class Episode {
   }
 
   async run(): Promise<void> {
-    await this.setUp();
+    await this.site.past.during("upgrade", () => this.setUp());
     if (this.site.laggard !== undefined) {
       this.setLag(BURST_LAG_MS);
       await this.workloads.burst();
@@ -151,6 +153,8 @@ class Episode {
     await this.takeSteps();
     this.setLag(0);
     if (this.site.hasFailed) return;
+    const restoring = { kind: "restore", bucket: TABLE } as const;
+    if (this.site.isArchiving) await this.withRisks(restoring, () => checkPast(this.operatorOf("restore")));
     await this.workloads.end();
     this.site.tally.countPairs();
     await checkAll((action, bucket) => this.operatorOf(action, bucket));
@@ -158,6 +162,7 @@ class Episode {
 
   async end(): Promise<void> {
     await Promise.all([this.workloads.end(), ...this.running]);
+    await this.site.past.end();
   }
 
   private async setUp(): Promise<void> {
@@ -197,7 +202,7 @@ class Episode {
         site.note(`step ${step.seed} begins: ${step.kind} (${step.bucket})`);
         // Repairs and moves have many round trips, which the lag would draw out.
         if (locks.includes("disks")) this.setLag(0);
-        await this.withRisks(step, () => this.take(step, released));
+        await site.past.during(step.kind, () => this.withRisks(step, () => this.take(step, released)));
         if (locks.includes("disks")) this.setLag(LAG_MS);
         site.note(`step ${step.seed} has ended`);
         await sleep(BREATH_MS);
@@ -215,7 +220,10 @@ class Episode {
   }
 
   /** A node that has not heard of a drop serves the dropped bucket at ONE. So a risk lasts until all have heard. */
-  private async withRisks({ kind, bucket: name }: Step, work: () => Promise<unknown>): Promise<void> {
+  private async withRisks(
+    { kind, bucket: name }: Pick<Step, "kind" | "bucket">,
+    work: () => Promise<unknown>,
+  ): Promise<void> {
     const { site } = this;
     const bucket = site.bucket(name);
     const isRedefined = isAction(kind) && (RULES[kind].drops || bucket.settings.isDropped);
@@ -248,7 +256,9 @@ class Episode {
     const action = bucket === TABLE ? (onTable ?? perform) : perform;
     if (action === "skipped") return undefined;
     if (onTable !== undefined && operator.bucket.settings.isDropped && kind !== "create") {
-      await (bucket === TABLE ? table : buckets).create(this.operatorOf("create", bucket));
+      await site.past.during("create", () =>
+        (bucket === TABLE ? table : buckets).create(this.operatorOf("create", bucket)),
+      );
     }
     if (step.holdsWrites) await workloads.hold(operator.bucket, random.fork("writes"), released);
     const times = repeats ? between(random.fork("times"), 1, TIMES_MAX) : 1;

@@ -78,6 +78,15 @@ export class Model {
     private readonly now: () => number = nowMs,
   ) {}
 
+  /** A model for the reads up to now, which no later write or restore changes. */
+  copy(): Model {
+    const copy = new Model(this.slackMs, this.now);
+    copy.writes = this.writes.map((write) => ({ ...write }));
+    copy.ttls.push(...this.ttls);
+    copy.risks.push(...this.risks);
+    return copy;
+  }
+
   /** All keys that may ever have had a value. */
   keys(): string[] {
     return [...this.written];

@@ -13,7 +13,7 @@ import { POINTS, type Point } from "./gate.js";
 export const WORKLOADS = ["client", "session", "http", "redis", "dynamodb", "command", "feed", "index"] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
-/** The actions of an operator, each with the number of its cards. The upgrade is put in where a script needs one. */
+/** The actions of an operator, each with the number of its cards. Upgrades and rewinds are put in afterwards. */
 export const ACTIONS = {
   create: 1,
   drop: 3,
@@ -33,6 +33,7 @@ export const ACTIONS = {
   "add node": 1,
   "remove node": 1,
   upgrade: 0,
+  rewind: 0,
 } as const;
 export type Action = keyof typeof ACTIONS;
 
@@ -60,6 +61,8 @@ export interface Script {
   readonly seed: number;
   /** Whether one node begins with the last release. */
   readonly isMixed: boolean;
+  /** Whether the nodes write an archive, from the start or from the upgrade on. */
+  readonly hasArchive?: boolean;
   /** The position among the members of one that is kept behind the others, so that a level which is not met shows. */
   readonly laggard?: number | undefined;
   /** Bounds under which the few buckets of an episode are too many for a node's lists. */
@@ -82,6 +85,7 @@ const STEPS = 14;
 const HOLD_CARDS = 2;
 const FAULT_CARDS = 5;
 const MIXED_SHARE = 0.2;
+const ARCHIVE_SHARE = 0.4;
 const LAGGING_SHARE = 0.85;
 const SHORT_LISTS_SHARE = 0.5;
 const HELD_SHARE = 0.5;
@@ -114,7 +118,21 @@ export function drawScript(seed: number, length = STEPS): Script {
   const laggard = happens(random, LAGGING_SHARE) ? between(random, 0, 2) : undefined;
   // The last release does not know these limits.
   const listBounds = !isMixed && happens(random, SHORT_LISTS_SHARE) ? drawListBounds(random) : undefined;
-  return { seed, isMixed, laggard, listBounds, declared, created, focus, workloads: WORKLOADS, steps };
+  const hasArchive = happens(random, ARCHIVE_SHARE);
+  // A rewind comes late, when there is a past to go back to.
+  const bucket = pick(
+    random,
+    [focus, ...names, ...Object.keys(created)].filter((name) => name !== TABLE),
+  );
+  const rewind = {
+    kind: "rewind",
+    bucket,
+    seed: `${seed}/rewind`,
+    overlaps: happens(random, 0.5),
+    heldSteps: 0,
+  } as const;
+  steps.splice(between(random, 1 + (length >> 1), length), 0, rewind);
+  return { seed, isMixed, hasArchive, laggard, listBounds, declared, created, focus, workloads: WORKLOADS, steps };
 }
 
 function drawListBounds(random: Random): Script["listBounds"] {

@@ -13,15 +13,17 @@ import type { KnownFault } from "./earlier-release.js";
 import { entriesOf, type Item } from "./entries.js";
 import { Gate, type Point } from "./gate.js";
 import { type Entries, Model, nowMs, type Period, type Terms } from "./model.js";
+import { Past } from "./past.js";
 import { type Script, TABLE } from "./script.js";
 import type { Tally } from "./tally.js";
 
 /** Ends the step that has met a violation. Its message begins with the name of the check and a colon. */
 export class Violation extends Error {}
 
-/** The last backup, with what the operator knew at its time. */
+/** A backup or a cut of the archive, with what the operator knew at its time. */
 export interface Backup {
   readonly folder: string;
+  readonly asOf?: string;
   readonly period: Period;
   readonly settings: ReadonlyMap<string, Settings>;
   readonly tokens: readonly string[];
@@ -38,6 +40,9 @@ export class Site {
   readonly tokens = new Map<string, { readonly secret: string; isRevoked: boolean }>();
   /** Undefined before the first backup, and after a change of the members. */
   backup: Backup | undefined;
+  /** Whether the cluster file has the archive. The last release does not know that setting. */
+  isArchiving: boolean;
+  readonly past: Past;
   private readonly gates: Gate[] = [];
   private readonly allDoors: Doors[] = [];
   private readonly operatorDoors = new Map<string, Doors>();
@@ -49,6 +54,8 @@ export class Site {
     readonly cluster: TorturedCluster,
     readonly tally: Tally,
   ) {
+    this.isArchiving = script.hasArchive === true && !script.isMixed;
+    this.past = new Past(this);
     const hasWrongClock = script.steps.some(({ kind }) => kind === "clock");
     const slackMs = CLOCK_SKEW_MS_MAX + (hasWrongClock ? CLOCK_OFFSET_MS_MAX : 0);
     for (const name of [...Object.keys(script.declared), ...Object.keys(script.created), TABLE]) {
@@ -79,6 +86,12 @@ export class Site {
     return this.buckets.get(name) as Bucket;
   }
 
+  /** What a restore to the present time must bring back, besides the values. */
+  known(): Pick<Backup, "settings" | "tokens"> {
+    const settings = new Map([...this.buckets].map(([name, bucket]) => [name, bucket.settings]));
+    return { settings, tokens: [...this.tokens.keys()] };
+  }
+
   /** A number that no other write, file or token of the episode has. */
   nextId(): number {
     return ++this.lastId;
@@ -92,10 +105,9 @@ export class Site {
   /** Writes the cluster file with the settings of the buckets, or for some of them with these. */
   writeFile(edited: readonly Bucket[] = [], file?: string): void {
     const buckets = [...this.buckets.values()].filter(({ name }) => name !== TABLE);
-    this.cluster.writeFile(
-      fileSettingsOf(buckets.map((bucket) => edited.find(({ name }) => name === bucket.name) ?? bucket)),
-      file,
-    );
+    const settings = fileSettingsOf(buckets.map((bucket) => edited.find(({ name }) => name === bucket.name) ?? bucket));
+    const archive = this.isArchiving ? { folder: join(this.cluster.folder, "archive"), keep: "1d" } : undefined;
+    this.cluster.writeFile({ ...settings, archive }, file);
   }
 
   doors(who: string, options: Pick<DoorOptions, "url"> & Partial<DoorOptions>): Doors {

@@ -104,6 +104,10 @@ export class Tally {
       ...actions().map((action) => row([action, ...cellsOf(action)])),
       "requests for keys that succeeded, by their level",
       ...levelRows,
+      ...Object.keys(this.counts)
+        .filter((name) => name.startsWith("past: "))
+        .sort()
+        .map((name) => `${name}: ${this.countOf(name)}`),
       ...Object.entries(EXCUSED_PAIRS).map(([action, reason]) => `${action} need meet nothing: ${reason}`),
       ...excused.map(([fault, reason]) => `excused ${this.countOf(`excused ${fault}`)} times: ${reason}`),
     ].join("\n");
