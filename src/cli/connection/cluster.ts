@@ -179,7 +179,7 @@ export function loadAxios(): AxiosStatic {
 }
 
 export async function openCluster(options: ClusterOptions, timeoutMs?: number): Promise<Cluster> {
-  const beyond = (deadlineMs: number) => deadlineMs + BEYOND_DEADLINE_MS;
+  const beyond = (nodeTimeoutMs: number) => nodeTimeoutMs + BEYOND_DEADLINE_MS;
   if (options.node !== undefined) {
     return new Cluster(
       [nodeUrl(options.node, options.config)],

@@ -1,8 +1,10 @@
 /**
- * The coordinator's shared types: its parts, the requests it takes, their outcomes, and where a key lies.
+ * The coordinator is the node that receives a client's request and carries it out on the replicas of the key. Any node
+ * can coordinate any request. This file has what read.ts and write.ts share: their dependencies, the requests, the
+ * outcomes, and the lookup of a key's replicas.
  *
- * An outcome has three values: it happened, it did not happen, or nobody can know yet. A timeout is the third: "not applied"
- * is answered only if nothing was sent. Failures are values with counts; nothing is thrown.
+ * A write has three possible outcomes: it happened, it did not happen, or nobody can know yet. A timeout is the third,
+ * and the client is told "not applied" only if nothing was sent. Failures are returned as values, and never thrown.
  */
 
 import { NO_BYTES } from "../../util/bytes.js";
@@ -48,7 +50,7 @@ interface Ring extends Owners {
   hintCandidates(placement: number, partition: number): Iterable<NodeId>;
 }
 
-/** Agreed buckets leave the paths of read.ts and write.ts here, for Paxos. */
+/** Requests to buckets with `writes: agreed` leave read.ts and write.ts through this interface, for Paxos. */
 export interface Agreement {
   /** Returns false if the read need not be linearizable, and takes the ordinary path. */
   beginsRead(parts: CoordinatorParts, request: ReadRequest, done: (outcome: ReadOutcome) => void): boolean;
@@ -79,7 +81,7 @@ export interface CoordinatorParts {
   readonly clock: Clock;
   /** Sends a request to a replica. */
   readonly call: Call;
-  /** The step of the topology at which a node has last replied. */
+  /** The topology version of a node's latest response. */
   readonly stepOf: (node: NodeId) => number;
   readonly meter: Meter;
   readonly limits: Limits;
@@ -99,6 +101,7 @@ export interface CoordinatorParts {
   /** The committed attempts of transactions whose locks this node is resolving; see transaction-finish.ts. */
   readonly completing: Set<string>;
   readonly ring: Ring;
+  /** The type of a bucket: how its states are merged, encoded and shown (core/crdt/lattice.ts). */
   readonly latticeOf: (bucket: string) => AnyLattice;
   readonly isAlive: (node: NodeId) => boolean;
   /** Partitions whose owners all had their disks replaced at once: a missing key may have existed there. */
@@ -113,16 +116,13 @@ export interface CoordinatorParts {
   readonly hasClockJumpedSince: (timeUs: number) => boolean;
   /** Whether a node is a connected peer that understands `clock-check`. */
   readonly canCheckClock: (node: NodeId) => boolean;
-  /** Whether reads have gone over to the owners of another layout since that time, or this node has started since. */
+  /** Whether reads have switched to the replicas of another layout since that time, or this node has restarted. */
   readonly haveOwnersChangedSince: (timeUs: number) => boolean;
   /** Why a bucket cannot be used now: a node that is up does not know it yet. Undefined when all nodes know it. */
   readonly bucketRefusal: (bucket: string) => string | undefined;
   /** Whether a node is connected and understands the messages of core/rpc/agreement-messages.ts. */
   readonly canAgree: (node: NodeId) => boolean;
-  /**
-   * Whether a node has never understood those messages since this one started: it takes agreed buckets for ordinary
-   * ones.
-   */
+  /** Whether a node is of a release without those messages, which takes agreed buckets for ordinary ones. */
   readonly isBeforeAgreement: (node: NodeId) => boolean;
   /** Why values of agreed buckets cannot have a `ttl` yet; undefined when they can. */
   readonly expiryRefusal: () => string | undefined;
@@ -140,7 +140,7 @@ export interface CoordinatorParts {
   readonly isDraining?: (node: NodeId) => boolean;
   /** The size of this node's copy of a row, or 0 if that cannot be told at once. */
   readonly storedBytesOf?: (row: Uint8Array) => number;
-  /** Runs a step later in this turn; see turn.ts. */
+  /** Runs a callback later in this turn of the node; see turn.ts. */
   readonly later: (step: () => void) => void;
 }
 
@@ -160,7 +160,7 @@ export function locate(parts: CoordinatorParts, address: CellAddress, lateNode?:
   return locateRow(parts, rowOf(parts, address), lateNode);
 }
 
-/** The key is hashed here, once for each request. */
+/** A *row* is the storage key of a value: placement, token, bucket, key and sort key. The key is hashed here. */
 export function rowOf({ ring }: CoordinatorParts, { bucket, key, sort = NO_BYTES }: CellAddress): Uint8Array {
   return encodeRow({ placement: ring.placementOf(bucket), token: orderedToken(tokenOf(key)), bucket, key, sort });
 }
@@ -176,6 +176,7 @@ export function locateRow(parts: CoordinatorParts, row: Uint8Array, lateNode?: N
     alive: parts.isAlive(node),
     avoided: node !== parts.self && (node === lateNode || parts.latencies.isAvoided(node, nowMs, canHedge)),
   });
+
   const [asked = [], other] = ring.writeOwnerSetsOf(placementOfRow(row), partitionOfRow(row, ring.partitions));
   return { row, owners: asked.map(ownerOf), otherLayoutOwners: other?.map(ownerOf) };
 }
@@ -186,8 +187,8 @@ export function isAgreed(parts: Pick<CoordinatorParts, "latticeOf">, bucket: str
 }
 
 /**
- * The most expiries that a range, a listing or an index query has decided at once. Each costs a write, and in between the
- * request can answer with what it has before its time is over.
+ * The most expiries that a range, a listing or an index query decides at once. Each costs a write, and between two
+ * batches the request can respond with what it has before its deadline.
  */
 export const EXPIRIES_AT_ONCE_MAX = 100;
 
@@ -227,8 +228,8 @@ export function refusalToBegin(
 /** A request that was checked against the settings of its buckets, and may have waited since. */
 export interface Checked {
   /**
-   * The step of the topology at the time of the checks. The node refuses the request if its bucket has been dropped, or
-   * has got another type, after that step. Default: the present step.
+   * The topology version at the time of the checks, by default the present one. The node refuses the request if its
+   * bucket has since been dropped, or has got another type.
    */
   readonly checkedAtStep?: number | undefined;
 }
@@ -247,12 +248,12 @@ export interface ReadRequest extends Checked {
   readonly readRepair: boolean;
   /** Whether the caller looks at parts of a collection only. The view is then that of `Lattice.viewInParts`. */
   readonly isInParts?: boolean | undefined;
-  /** A node for which the client has waited in vain. Other owners are asked first, or the read would wait for it twice. */
+  /** A node for which the client has waited in vain. Other replicas are asked first, to avoid a second wait. */
   readonly lateNode?: NodeId | undefined;
   /** How often the read has waited to begin again; see `Restarts` in quorum-request.ts. */
   readonly restarts?: number;
   readonly known?: KnownStates | undefined;
-  /** For a read of a session, what that has seen of the key; see sessions.ts. */
+  /** What the read's session has seen of the key; see sessions.ts. */
   readonly seen?: Seen | undefined;
   /** The memory that the read may take. Without it there is no bound. */
   readonly allowance?: Allowance | undefined;
@@ -293,7 +294,7 @@ export interface WriteRequest extends Checked {
   readonly takesLatest?: boolean | undefined;
   /** The state, if it was read just now: a change that reads first need not read it again. */
   readonly found?: MergedState;
-  /** For a write of a session, what that has seen of the key; see sessions.ts. */
+  /** What the write's session has seen of the key; see sessions.ts. */
   readonly seen?: Seen | undefined;
   /** A state that the owner must merge before it makes the change. Unlike `found`, it replaces no read. */
   readonly follows?: MergedState | undefined;
@@ -303,7 +304,7 @@ export interface WriteRequest extends Checked {
    * The identity of the change, if it has an idempotency key. A change that is sent again with the same id counts once.
    */
   readonly id?: ChangeId | undefined;
-  /** Other clients' increments with ids, which are made after this one and share its outcome (coalesced-increments.ts). */
+  /** Other clients' increments, which are applied after this one and share its outcome (coalesced-increments.ts). */
   readonly further?: readonly FurtherChange[];
   /** The condition under which the change is made. Only agreed buckets have conditions. */
   readonly condition?: Condition | undefined;
@@ -316,7 +317,7 @@ export interface WriteRequest extends Checked {
    * repeated-write.ts.
    */
   readonly attempt?: Attempt | undefined;
-  /** When the client sent a write that has no `attempt`, by the cluster's clock. It is refused if that was before a drop. */
+  /** When the client sent a write without `attempt`, by the cluster's clock. A write from before a drop is refused. */
   readonly sentUs?: number | undefined;
   /** Whether the caller does without the new value, so that the outcome has no view. */
   readonly isMinimal?: boolean | undefined;
@@ -324,7 +325,7 @@ export interface WriteRequest extends Checked {
   readonly deadlineMs: number;
 }
 
-/** The operation that is left to do; undefined if there is none, because the client has seen nothing that it could remove. */
+/** The operation without removals of values that the client has not seen; undefined if nothing is left to do. */
 export function remainingOp({ op, sawNothing, takesLatest, stampUs }: WriteRequest): Op | undefined {
   const takesSeen = takesLatest !== true && stampUs === undefined;
   return sawNothing === true && takesSeen ? withoutRemovals(op) : op;
@@ -374,7 +375,7 @@ export type FailureKind =
   | "unavailable"
   /** Too few owners answered before the deadline. */
   | "timeout"
-  /** What a session has seen is at none of the owners that have answered. */
+  /** None of the replicas that have responded has what the session has seen. */
   | "behind"
   /** So many owners refused (a full disk, a damaged row) that the level cannot be met any more. */
   | "failed"
@@ -415,11 +416,11 @@ export interface Failure {
   readonly kind: FailureKind;
   readonly detail: string;
   readonly level: Level;
-  /** Answers that the level needs. */
+  /** The number of responses that the level needs. */
   readonly required: number;
-  /** Answers that came, and count. */
+  /** The number of responses that have arrived and count. */
   readonly received: number;
-  /** Owners that seem alive. */
+  /** The number of replicas that seem alive. */
   readonly alive: number;
   /** False only when it is certain that no replica has or will have this write. Always false for reads. */
   readonly mayHaveApplied: boolean;
@@ -442,7 +443,7 @@ export type ReadOutcome =
       readonly replicas: readonly ReplicaCall[];
       /** Owners that were sent the merged state because they were behind. */
       readonly repaired: readonly NodeId[];
-      /** Whether no owner has what the read's session had seen any more. */
+      /** Whether all replicas have lost what the read's session had seen. */
       readonly isReset?: boolean | undefined;
     }
   | Failed;
@@ -455,7 +456,7 @@ export type WriteOutcome =
       readonly view?: View;
       /** The answer to each edit of an `edit-redis`, which has these in place of a view. */
       readonly answers?: readonly EditAnswer[];
-      /** For a write of a session, what that has seen now, and whether no owner had what it had seen before. */
+      /** What the write's session has seen now, and whether all replicas have lost what it had seen before. */
       readonly seen?: Seen;
       readonly isReset?: boolean | undefined;
       readonly replicas: readonly ReplicaCall[];

@@ -1,10 +1,10 @@
 /**
- * Gathered requests: reads and writes of single keys that arrive together begin in one turn, and share their messages
- * and timers as the items of a batch do (message-batching.ts).
+ * Request batching: reads and writes of single keys that arrive together begin in one turn, and share their messages
+ * and timers like the items of a client's batch (message-batching.ts).
  *
- * "Together" means before the node has read all inputs that are ready, so nothing waits for a request that has not come.
- * The busier a node is, the more requests meet, and the less each costs it and its peers. Each still takes the ordinary
- * path of its key (read.ts, write.ts), whichever protocol has brought it.
+ * "Together" means before the node has read all inputs that are ready, so no request waits for one that has not
+ * arrived. The busier a node is, the larger its batches are, and the less each request costs. Each request still takes
+ * the ordinary path of its key (read.ts, write.ts), whichever protocol has brought it.
  */
 
 import { withFields } from "../../util/with-fields.js";
@@ -21,7 +21,7 @@ const MESSAGE_ITEMS_MAX = 32;
 const MESSAGE_BYTES_MAX = 48 * 1024;
 
 export class GatheredRequests {
-  /** The parts for a request that begins now. */
+  /** The dependencies for a request that begins now. During a batch they share messages and timers. */
   parts: CoordinatorParts;
   private readonly sharing: CoordinatorParts;
   private waiting: (() => void)[] = [];
@@ -55,7 +55,7 @@ export class GatheredRequests {
     return this.waiting.length === 0;
   }
 
-  /** Calls `begin` in a later turn, with those of the other requests that arrive until then. */
+  /** Calls `begin` in a later turn, together with the other requests that arrive until then. */
   add(begin: () => void): void {
     if (this.waiting.push(begin) === 1) beforeOutputs(this.alone.clock, () => this.beginAll());
   }

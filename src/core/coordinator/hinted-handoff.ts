@@ -1,9 +1,11 @@
 /**
- * Hinted handoff: keeps a write for the owners that did not store it (Dynamo 4.6).
+ * Hinted handoff: keeps a write for the replicas that did not store it (Dynamo 4.6).
  *
- * For an owner that is down, the next healthy node that is not an owner keeps the hint, at once. The coordinator itself
- * keeps the hint if the owner stayed silent or could not store the write, or if no other node can keep it. A hint is
- * not a row: reads do not see it. It is sent to its owner when the owner is back.
+ * If a replica is down, the next healthy node that is not a replica of the key keeps the hint at once. The coordinator
+ * itself keeps the hint if the replica stayed silent or could not store the write, or if no other node can keep it.
+ *
+ * Reads do not see hints. The keeper stores a hint (core/replica/hints.ts), and delivers it when the replica is back
+ * (core/repair/hint-delivery.ts).
  */
 
 import type { Limits } from "../config/limits.js";
@@ -37,6 +39,7 @@ export class HintedHandoff {
   keepForDown(owners: readonly Owner[]): void {
     const down = owners.filter(({ alive, node }) => !alive && node !== this.parts.self);
     if (down.length === 0) return;
+
     const keepers = hintKeepersFor(down, this.healthyOthers());
     for (const { node } of down) this.keep(keepers.get(node) ?? this.parts.self, node);
   }
@@ -49,6 +52,7 @@ export class HintedHandoff {
   private keep(at: NodeId, owner: NodeId): void {
     this.covered.add(owner);
     this.host.onHintAsked();
+
     this.calls.askToKeep(at, { kind: "keep-hint", target: owner, entries: [this.entry] }, (isKept) => {
       if (!isKept) this.covered.delete(owner);
       if (!isKept && at !== this.parts.self) this.keepHere(owner);
@@ -67,8 +71,8 @@ export class HintedHandoff {
 type Candidate = Pick<Owner, "node" | "datacenter">;
 
 /**
- * The node that keeps the hint for each owner that is down: the first free one in the owner's datacenter, or else the first
- * free one. No node keeps two of them. Pure.
+ * Chooses a keeper for the hint of each replica that is down: the first free node in the replica's datacenter, or else
+ * the first free node anywhere. No node keeps two hints of one write.
  */
 export function hintKeepersFor(down: readonly Candidate[], healthy: readonly Candidate[]): ReadonlyMap<NodeId, NodeId> {
   const free = [...healthy];
@@ -82,8 +86,9 @@ export function hintKeepersFor(down: readonly Candidate[], healthy: readonly Can
 }
 
 /**
- * The memory for writes that were answered while some owners were still silent. Their states become hints if those owners
- * stay silent until the deadline. A state that has no room gets no hint; anti-entropy brings it to the owner later.
+ * Bounds the memory of writes that were acknowledged while some replicas were still silent. Their states become hints
+ * if those replicas stay silent until the deadline. A state beyond the bound gets no hint, and anti-entropy brings it
+ * to the replica later.
  */
 export class PendingHintBytes {
   private bytes = 0;
@@ -93,7 +98,7 @@ export class PendingHintBytes {
     private readonly limits: Pick<Limits, "hintsOwedBytesMax">,
   ) {}
 
-  /** Takes the room if there is enough; `leave` gives it back. */
+  /** Reserves memory if there is enough. `leave` releases it. */
   enter(bytes: number): boolean {
     if (this.bytes + bytes > this.limits.hintsOwedBytesMax) {
       this.meter.count("murmur_hints_refused_total", { reason: "owed" });

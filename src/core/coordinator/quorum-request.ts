@@ -1,8 +1,8 @@
 /**
- * Asks as many replicas as a level needs, and more when some are late or fail.
+ * Sends a request to as many replicas as its consistency level needs, and to spare replicas when some are late or fail.
  *
- * `QuorumRequest` is what reads, scans and ranges have in common. `ReplicaCalls` is the one place that sends and waits, for
- * writes too. `Hedges` asks a spare replica when an answer is late. `Restarts` follows the steps of the topology.
+ * `QuorumRequest` is what reads, scans and ranges have in common. `ReplicaCalls` sends and waits, for writes too.
+ * `Hedges` asks a spare replica when a response is late. `Restarts` plans a request again when the topology changes.
  */
 
 import { assert } from "../../util/assert.js";
@@ -25,10 +25,10 @@ import {
 import type { Group, Owner, Plan } from "./quorum.js";
 
 /**
- * A question to the owners that a plan names: ask, count, answer or fail.
+ * A request to the replicas that a plan names. It sends, counts the responses, and then succeeds or fails.
  *
- * The needed owners of each group are asked at once, and a spare for each one that is late, refuses, or does not count. A
- * subclass says what the replies mean.
+ * The needed replicas of each group are asked at once. The remaining ones are *spares*: one spare is asked for each
+ * replica that is late, refuses, or is not ready. A subclass says what the responses mean.
  */
 export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   protected readonly calls: ReplicaCalls;
@@ -39,7 +39,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   private readonly busy = new Set<NodeId>();
   /** Whether too many owners are busy, and the budget for spares is spent. */
   private isSpent = false;
-  /** The size of the largest reply. The owners mostly send the same, so the allowance pays for one of them. */
+  /** The size of the largest response. Replicas mostly return the same state, so memory is reserved for only one. */
   private takenBytes = 0;
   private hasNoRoom = false;
 
@@ -65,7 +65,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     this.forFirst((node) => this.hedges.watch(node));
   }
 
-  /** Counts an owner's reply, or calls `onUncounted`. It may come after the client's answer. */
+  /** Counts a replica's response, or calls `onUncounted`. The response may arrive after the client has its result. */
   protected abstract onReply(node: NodeId, reply: NonNullable<Parameters<OnReply<Kind>>[0]>): void;
 
   /** The number of answers that count toward the level. */
@@ -74,15 +74,17 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   /** Calls `done` with the result, once there are enough answers. */
   protected abstract answer(): void;
 
-  /** Plans the same request anew, which then calls `done` in place of this one. */
+  /** Plans the same request again. The new request calls `done` in place of this one. */
   protected abstract beginAgain(again: RestartOptions): void;
 
   protected isEnough(): boolean {
     return this.received() >= this.plan.required;
   }
 
+  /** Runs after each response: the request restarts, succeeds, fails, or waits for more. */
   protected decide(): void {
     if (this.calls.isFinished) return;
+
     if (this.restarts.isOutdated) this.restarts.now();
     else if (this.isEnough()) {
       this.finish(true);
@@ -91,8 +93,8 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
   }
 
   /**
-   * An answer does not count, so a spare is asked at once. If the owner was overloaded, the spare is paid from the budget
-   * for hedges: more requests would make a general overload worse.
+   * Asks a spare at once, because a replica's response does not count. If that replica was overloaded, the spare is
+   * paid from the budget for hedges, since unlimited retries would make a general overload worse.
    */
   protected onUncounted(node: NodeId, reply: Reply): void {
     this.failed.add(node);
@@ -100,9 +102,11 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     if (isBusy) this.busy.add(node);
     if (reply.kind === "refused" && reply.reason === "recalled") this.hedges.onCancelled();
     if (this.calls.isFinished) return;
+
     this.restarts.onUncounted(node);
     const spare = this.spareFor(node);
     if (spare === undefined) return;
+
     this.isSpent ||= isBusy && !this.parts.budget.spend();
     if (isBusy) this.parts.meter.count("murmur_retries_total", { outcome: this.isSpent ? "refused" : "sent" });
     if (!this.isSpent) this.askSpare(spare);
@@ -115,6 +119,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
 
   protected fail(kind: FailureKind): void {
     this.finish(false);
+
     const { required, alive } = this.plan;
     const { level, deadlineMs } = this.request;
     const received = this.received();
@@ -122,6 +127,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
       kind === "timeout"
         ? `${received} of ${required} replicas answered in ${Math.round(deadlineMs)} ms`
         : `too many replicas could not answer: ${[...this.failed].map((node) => `${node} ${this.reasonOf(node)}`).join(", ")}`;
+
     const replicas = this.calls.report();
     this.done({
       ok: false,
@@ -129,7 +135,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     });
   }
 
-  /** Why an owner's answer did not count, for people. */
+  /** Says in an error message why a replica's response did not count. */
   protected reasonOf(node: NodeId): string {
     return this.busy.has(node) ? "is too busy" : "gave no valid answer";
   }
@@ -153,12 +159,13 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     return (row && this.parts.storedBytesOf?.(row)) ?? 0;
   }
 
-  /** Takes room for a reply of this size. Without room the request fails, and the result is false. */
+  /** Reserves memory for a response of this size. If there is none, fails the request and returns false. */
   private takeRoom(bytes: number, when: "arrived" | "expected"): boolean {
     if (bytes <= this.takenBytes) return true;
     const refusal = this.request.allowance?.take(bytes - this.takenBytes, when);
     this.takenBytes = bytes;
     if (refusal === undefined) return true;
+
     this.hasNoRoom = true;
     this.finish(false);
     this.forFirst((node) => this.calls.cancelRequest(node));
@@ -169,7 +176,7 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
     return false;
   }
 
-  /** Gives back the room of the replies, because the request drops them and begins again. */
+  /** Releases the memory of the responses, which a restart discards. */
   protected dropReplies(): void {
     this.request.allowance?.drop(this.takenBytes);
     this.takenBytes = 0;
@@ -188,14 +195,16 @@ export abstract class QuorumRequest<Kind extends Request["kind"], Outcome> {
 
   protected ask(node: NodeId, role: "first" | "hedge"): void {
     this.calls.ask<Kind>(node, role, this.question, (reply) => {
-      // No reply: the deadline reports this replica as late.
+      // Without a response, the request's own timeout reports this replica as late.
       if (reply === undefined || this.hasNoRoom) return;
       if (!this.calls.isFinished && !this.takeRoom(fetchedBytesOf(reply), "arrived")) return;
+
       this.onReply(node, reply);
       this.decide();
     });
   }
 
+  /** Visits the replicas that are asked at once, which are all but the spares. */
   private forFirst(visit: (node: NodeId) => void): void {
     for (const { owners, needed } of this.plan.groups) {
       for (let index = 0; index < needed; index++) visit((owners[index] as Owner).node);
@@ -231,17 +240,15 @@ interface ReplicaCallsHost {
 }
 
 /**
- * The calls of one request to its replicas: sends them, notes when each was sent and answered, and watches the deadline.
+ * Sends the calls of one request to its replicas, notes the times of each call, and watches the request's deadline.
  *
- * It knows nothing of levels or lattices. After `finish` the client no longer waits, but late answers still arrive, and
- * reads still repair with them.
+ * This class knows nothing of consistency levels or states. After `finish` the client no longer waits, but late
+ * responses still arrive, and read repair still uses them.
  */
 export class ReplicaCalls {
   private readonly time: RequestTime;
   private readonly calls: OwnerCall[] = [];
-  /**
-   * The requests to keep hints. They have a list of their own, because a node that keeps a hint may be an owner too.
-   */
+  /** The calls that ask for a hint to be kept. They are listed apart, because the keeper may be a replica too. */
   private readonly hintCalls: OwnerCall[] = [];
   private readonly timers: Cancel[] = [];
   private finished = false;
@@ -260,7 +267,7 @@ export class ReplicaCalls {
     return this.finished;
   }
 
-  /** Time until the deadline; at least a millisecond. */
+  /** The time left until the deadline, which is at least a millisecond. */
   get remainingMs(): number {
     return this.time.remainingMs;
   }
@@ -270,7 +277,7 @@ export class ReplicaCalls {
     return this.host.call(node, request, this.remainingMs, onReply);
   }
 
-  /** Like `send`, and reports the call to the client. */
+  /** Sends like `send`, and lists the call in the report that the client gets. */
   ask<Kind extends Request["kind"]>(
     node: NodeId,
     role: "first" | "hedge",
@@ -309,7 +316,7 @@ export class ReplicaCalls {
     return this.callTo(node)?.answeredMs !== undefined;
   }
 
-  /** Cancels a call whose answer is no longer useful, unless that has come. */
+  /** Cancels a call whose response is no longer needed and has not arrived. */
   cancelRequest(node: NodeId): void {
     const call = this.callTo(node);
     if (call === undefined || call.answeredMs !== undefined) return;
@@ -328,14 +335,14 @@ export class ReplicaCalls {
     this.timers.push(this.host.clock.after(delayMs, fn));
   }
 
-  /** The client is about to get its answer: stops all timers. */
+  /** Stops all timers, because the client is about to get its result. */
   finish(): void {
     assert(!this.finished, "a request is answered exactly once");
     this.finished = true;
     for (const cancel of this.timers) cancel();
   }
 
-  /** All calls for the client: owners first, each in the order of asking. */
+  /** Lists all calls for the client in the order of sending: first those to replicas, then those for hints. */
   report(): ReplicaCall[] {
     const reported = ({ node, askedMs, answeredMs, role, state, hintFor }: OwnerCall): ReplicaCall => {
       const call = { node, askedMs, answeredMs, role: answeredMs === undefined ? "late" : role, state };
@@ -352,6 +359,7 @@ export class ReplicaCalls {
       known.state = "pending";
       return known;
     }
+
     const call = this.newCall(node, node === this.host.self ? "self" : role);
     this.calls.push(call);
     return call;
@@ -386,14 +394,15 @@ interface HedgesHost {
 }
 
 /**
- * The hedged requests of one read (Dean and Barroso, The Tail at Scale, 2013): if a replica takes longer than usual, a spare
- * one is asked too, and the first answer counts.
+ * The hedged requests of one read (Dean and Barroso, The Tail at Scale, 2013). If a replica takes longer than usual, a
+ * spare replica is asked too, and the first response counts.
  *
- * There is one spare for each missing answer, within a budget. While this node's own event loop lags, hedging waits: the
- * answers may lie unread in its sockets. It waits for a few times the lag at most, or a slow machine would never hedge.
+ * Each missing response gets one spare, within a budget. While the coordinator's own event loop lags, the hedge is
+ * postponed, because the response may lie unread in a socket. The delay is a few times the lag at most, or a slow
+ * machine would never hedge.
  *
- * The two requests are tied: when the read has its answer, the one that is still open is cancelled. A replica that finds
- * it in its queue does not do the work (rpc.ts). So it costs little to ask the spare early.
+ * The two requests are tied: when the read has its result, the request that is still open is cancelled. A replica that
+ * finds the cancellation in its queue skips the work (rpc.ts). So it costs little to ask the spare early.
  */
 class Hedges {
   private readonly sent: Hedged[] = [];
@@ -410,20 +419,21 @@ class Hedges {
   }
 
   /**
-   * Hedges the call to this owner. Must come after all calls of the same step: otherwise the spare could be an owner
-   * that is about to be asked anyway.
+   * Starts the hedge timer for the call to a replica. All first calls must have been sent, or the spare could be a
+   * replica that is about to be asked anyway.
    */
   watch(node: NodeId): void {
     if (node === this.parts.self) return;
     const { clock, latencies } = this.parts;
     latencies.onChosen(node, clock.nowMs());
     const delayMs = hedgeAfterMs(this.hedge.after, (share) => latencies.usualMs(node, share, clock.nowMs()));
+
     if (delayMs === undefined) return;
     if (delayMs > 0) this.wait(node, delayMs);
     else if (this.sent.length === 0) this.send(node);
   }
 
-  /** The read is over: counts which spares won, and cancels the calls that are not needed any more. */
+  /** Counts which spares have won, and cancels the calls that the finished read no longer needs. */
   finish(isAnswered: boolean): void {
     for (const { spare, late } of this.sent) {
       const hasWon = isAnswered && this.calls.hasAnswered(spare) && !this.calls.hasAnswered(late);
@@ -448,6 +458,7 @@ class Hedges {
     const dueMs = clock.nowMs() + delayMs;
     this.calls.after(delayMs, () => {
       if (this.calls.hasAnswered(node)) return;
+
       const isLagging = clock.nowMs() - dueMs > delayMs;
       if (isLagging && !this.wasPostponed) {
         this.count("postponed");
@@ -463,11 +474,13 @@ class Hedges {
   private send(late: NodeId): boolean {
     const spare = this.host.spareFor(late);
     if (spare === undefined) return true;
+
     if (this.isBudgeted && !this.parts.budget.spend()) {
       if (!this.wasRefused) this.count("refused");
       this.wasRefused = true;
       return false;
     }
+
     this.count("sent");
     this.sent.push({ spare, late });
     this.host.askSpare(spare);
@@ -484,18 +497,17 @@ class Hedges {
   }
 }
 
-/** The first wait for a node to learn a step. It doubles, so an attempt soon has time for owners that are far away. */
+/** The first pause in which a node can learn a new topology. The pause doubles, to allow for distant replicas. */
 const PAUSE_MS = 5;
 
 /**
- * A request that meets a change of the topology begins again within its deadline, and its client notices
- * nothing.
+ * Restarts a request that meets a change of the topology. The deadline stays, and the client notices nothing.
  *
- * Answers count only while this node is at the step in which it planned the request. So all frames behind an answer
- * have carried that step, and owners have refused them if it was too old (core/rpc/rpc.ts).
+ * Responses count only while the coordinator has the topology version with which it planned the request. So every
+ * message behind a result has carried that version, and replicas refuse a version that is too old (core/rpc/rpc.ts).
  *
- * An owner at another step may refuse, or not know yet that it is an owner. Whichever node is behind learns the step
- * soon, so such an answer does not make the request fail.
+ * A replica with another version may refuse, or may not know yet that it is a replica of the key. The node that is
+ * behind learns the new version soon, so such a response leads to a restart and not to a failure.
  */
 export class Restarts {
   private step: number;
@@ -512,28 +524,29 @@ export class Restarts {
     this.step = parts.ring.step;
   }
 
-  /** Whether this node has gone on to another step since the request was planned. */
+  /** Whether the coordinator's topology version has changed since the request was planned. */
   get isOutdated(): boolean {
     return this.parts.ring.step !== this.step;
   }
 
-  /** Whether the request will begin again, unless it has its answer before. */
+  /** Whether a restart is scheduled. The request may still succeed before it. */
   get isPending(): boolean {
     return this.waiting !== undefined;
   }
 
-  /** Whether the node that has just replied was at another step than the request. */
+  /** Whether the node that has just responded has another topology version than the request. */
   isOutOfStep(node: NodeId): boolean {
     return this.parts.stepOf(node) !== this.step;
   }
 
-  /** A node has just given an answer that does not count. */
+  /** Schedules a restart if another topology version may explain why a node's response does not count. */
   onUncounted(node: NodeId): void {
     if (this.isOutOfStep(node)) this.soon();
   }
 
   soon(): void {
     if (this.isPending) return;
+
     const waiting = {};
     this.waiting = waiting;
     this.timers.after(PAUSE_MS * 2 ** this.count, () => {

@@ -1,17 +1,18 @@
 /**
- * Quorums: which replicas a consistency level needs, and whether enough of them have answered. Pure.
+ * Quorums: which replicas a consistency level needs, and whether enough of them have responded. This module is pure.
  *
- * `planFor` turns a level into groups of owners and a number needed of each, before anything is sent:
+ * Before anything is sent, `planFor` turns a level into groups of replicas, and the number needed from each group:
  *
- *   QUORUM        all owners, more than half of them
- *   LOCAL_QUORUM  the owners in this datacenter, more than half of them
+ *   QUORUM        one group of all replicas; more than half are needed
+ *   LOCAL_QUORUM  one group of the replicas in this datacenter; more than half are needed
  *   EACH_QUORUM   one such group for each datacenter
  *
- * Reads and writes meet (R+W>N) because both count owners of the same groups, and only owners (Gifford 1979; Dynamo 4.5).
- * `ReadTally` and `WriteTally` then count the answers.
+ * Read and write quorums overlap (R + W > N), because both count the same replicas and never a stand-in (Gifford 1979;
+ * Dynamo 4.5). `ReadTally` and `WriteTally` then count the responses.
  *
- * While a partition moves, it has owners in two layouts. One of them is asked, and what is written or answered must meet
- * the level in both. So a later read meets it, whichever layout it asks.
+ * During rebalancing, a partition has replicas in the old layout and in the new one. Reads ask the replicas of one
+ * layout, but a state that is written or returned must reach the level in both. So a later read finds that state,
+ * whichever layout it asks.
  */
 
 import { unreachable } from "../../util/assert.js";
@@ -19,15 +20,16 @@ import type { Level } from "../config/limits.js";
 import type { Lattice } from "../crdt/lattice.js";
 import type { NodeId } from "../ports.js";
 
-/** An owner of the key, in preference order. */
+/** One replica of a key, as the coordinator sees it. A list of these is Dynamo's preference list. */
 export interface Owner {
   readonly node: NodeId;
   readonly datacenter: string;
   readonly alive: boolean;
-  /** Whether the owner is late now, or much slower than others in its datacenter. The others are then asked first. */
+  /** Whether the replica is overdue, or much slower than its neighbours. Other replicas are then asked first. */
   readonly avoided: boolean;
 }
 
+/** Some replicas of a key, and how many of them must respond. */
 export interface Group {
   /**
    * The group's owners in the order of asking: this node, its datacenter, other datacenters, avoided owners, owners
@@ -40,11 +42,11 @@ export interface Group {
 export interface Plan {
   readonly ok: true;
   readonly groups: readonly Group[];
-  /** More groups that must hold what is written or answered: those of the other layout, while the partition moves. */
+  /** During rebalancing, the groups of the other layout. They too must hold a state that is written or returned. */
   readonly otherLayoutGroups: readonly Group[];
-  /** Answers needed, in all of `groups` together. */
+  /** The number of responses that all of `groups` need together. */
   readonly required: number;
-  /** Owners in these groups that seem alive. */
+  /** The number of replicas in `groups` that the failure detector takes for alive. */
   readonly alive: number;
   /** Whether a kept hint is enough, so that every owner may be down. That is so for ANY only. */
   readonly takesHints: boolean;
@@ -60,6 +62,7 @@ export interface NoPlan {
   readonly alive: number;
 }
 
+/** The coordinator and its datacenter. */
 export interface Here {
   readonly self: NodeId;
   readonly datacenter: string;
@@ -81,7 +84,7 @@ export function readLevelBefore(level: Level, ownersCount: number): Level {
   return typeof needed === "number" && needed > quorumOf(ownersCount) ? needed : "QUORUM";
 }
 
-/** The owners that this level needs; `unavailable` if too few of them seem alive. */
+/** Plans which replicas a level needs. The request is `unavailable` if too few of them seem alive. */
 export function planFor(
   level: Level,
   owners: readonly Owner[],
@@ -90,16 +93,18 @@ export function planFor(
 ): Plan | NoPlan {
   const groups = groupsFor(level, owners, here);
   if (typeof groups === "string") return { ok: false, kind: "bad-level", detail: groups, required: 0, alive: 0 };
+
   const plan = planOf(level, groups);
   if (otherLayoutOwners === undefined || !plan.ok) return plan;
+
   const other = planOf(level, nearestGroups(level, otherLayoutOwners, here));
   if (other.ok) return { ...plan, otherLayoutGroups: other.groups };
   return { ...other, detail: `this key is being moved, and needs its old and its new replicas: ${other.detail}` };
 }
 
 /**
- * The groups of a level in the layout that is not asked. That one may have fewer owners than the level names, or none in
- * this datacenter: then all of them hold the state, or any one.
+ * The groups of a level in the layout that reads do not ask. If that layout has fewer replicas than the level names,
+ * all of them must hold the state. If it has none in this datacenter, any one replica meets a local level.
  */
 function nearestGroups(level: Level, owners: readonly Owner[], here: Here): Group[] {
   const groups = groupsFor(level, owners, here);
@@ -117,6 +122,7 @@ function planOf(level: Level, groups: readonly Group[]): Plan | NoPlan {
   const short = groups.find((group) => countAlive(group.owners) < group.needed);
   if (short === undefined || takesHints)
     return { ok: true, groups, otherLayoutGroups: NO_GROUPS, required, alive, takesHints };
+
   const down = short.owners.filter((owner) => !owner.alive).map((owner) => owner.node);
   const where = groups.length > 1 ? ` in ${short.owners[0]?.datacenter}` : "";
   const detail = `${level} needs ${short.needed} of ${short.owners.length} replicas${where}, ${countAlive(short.owners)} alive; down: ${down.join(", ")}`;
@@ -182,7 +188,8 @@ export function ranked(owners: readonly Owner[], here: Here): Owner[] {
     const distance = owner.datacenter === here.datacenter ? 1 : 2;
     return owner.avoided ? distance + 2 : distance;
   };
-  // An insertion sort: for so few owners `sort` takes longer to begin than this does in all.
+
+  // This is an insertion sort, because for so few replicas `Array.sort` spends most of its time on setting up.
   const sorted = owners.slice();
   for (let index = 1; index < sorted.length; index++) {
     const owner = sorted[index] as Owner;
@@ -210,16 +217,18 @@ interface Known<State> {
 }
 
 /**
- * The answers to a read, merged.
+ * Counts and merges the responses to a read.
  *
- * There are enough when every group has the needed number of ready owners that are *known to hold durably at least the
- * merged state*: they answered it, or acknowledged its repair. So a QUORUM read never goes back in time, even if it meets
- * a half-done write (Attiya, Bar-Noy, Dolev 1995: readers write back). Answers of rebuilding owners are merged, but do not
- * count.
+ * A read has enough when, in each group, the needed number of replicas are known to hold the merged state durably: they
+ * have returned it, or have acknowledged its read repair. So a QUORUM read never goes back in time, even if it meets a
+ * half-done write (Attiya, Bar-Noy, Dolev 1995: readers write back).
+ *
+ * Only *ready* replicas count. A replica is not ready while it refills a partition, as after the loss of its disk
+ * (core/replica/readiness.ts). Its response is still merged.
  */
 export class ReadTally<State = unknown> {
   private readonly known = new Map<NodeId, Known<State>>();
-  /** Owners that were ready when they answered. To acknowledge a repair is no answer: the owner may hold more than that. */
+  /** The ready replicas that have returned their state. One that has only acknowledged a repair may hold more. */
   private readonly answered = new Set<NodeId>();
   private join: State;
 
@@ -241,13 +250,13 @@ export class ReadTally<State = unknown> {
     this.join = this.lattice.merge(this.join, state);
   }
 
-  /** An owner answered: `state` is all that it has of the key. */
+  /** Counts a response. `state` is all that the replica has of the key. */
   onAnswered(node: NodeId, state: State, isReady: boolean): void {
     if (isReady) this.answered.add(node);
     this.onStored(node, state, isReady);
   }
 
-  /** An owner holds at least `state` durably: it answered with it, or acknowledged it. */
+  /** Notes that a replica holds at least `state` durably, because it has returned or acknowledged that state. */
   onStored(node: NodeId, state: State, isReady: boolean): void {
     const before = this.known.get(node);
     const held = before === undefined ? state : this.lattice.merge(before.state, state);
@@ -260,7 +269,7 @@ export class ReadTally<State = unknown> {
     return this.answered.has(node);
   }
 
-  /** Whether an owner is known to hold the whole merged state. */
+  /** Whether a replica is known to hold the merged state. A merge that adds nothing returns its first argument. */
   holds(node: NodeId): boolean {
     const known = this.known.get(node);
     return known !== undefined && this.lattice.merge(known.state, this.join) === known.state;
@@ -291,7 +300,7 @@ export class ReadTally<State = unknown> {
       .flatMap(({ node, alive }) => (alive && !this.holds(node) ? [node] : []));
   }
 
-  /** Whether every group has the answers of ready owners it needs, equal or not. */
+  /** Whether enough ready replicas of every group have responded, even if their states differ. */
   isAnswered(): boolean {
     return this.groups.every((group) => this.countAnswers(group) >= group.needed);
   }
@@ -309,12 +318,12 @@ export class ReadTally<State = unknown> {
   }
 }
 
-/** Answers that count toward the level: spare ones of one datacenter do not replace missing ones of another. */
+/** Counts responses toward the level. A surplus in one datacenter does not make up for a shortage in another. */
 export function countedAnswers(groups: readonly Group[], countOf: (group: Group) => number): number {
   return groups.reduce((sum, group) => sum + Math.min(group.needed, countOf(group)), 0);
 }
 
-/** The acknowledgements of a write, and for ANY also its hints. */
+/** Counts the acknowledgements of a write, and for ANY also its hints. */
 export class WriteTally {
   private readonly acknowledged = new Set<NodeId>();
   private readonly refused = new Set<NodeId>();

@@ -1,8 +1,8 @@
 /**
- * Read repair: an owner that lacks a part of the merged state is sent that state (Dynamo 5).
+ * Read repair: the coordinator sends the merged state to each replica that lacks a part of it (Dynamo 5).
  *
- * The client gets its answer only when enough owners hold the merged state. A repair may get lost, so while the client
- * waits it is sent again, and to a spare owner too.
+ * The repair is blocking, as in Cassandra: the client gets its response only when enough replicas hold the merged
+ * state. A repair may get lost, so while the client waits, the repair is repeated and sent to a spare replica too.
  */
 
 import { equalBytes } from "../../util/bytes.js";
@@ -13,7 +13,7 @@ import type { CoordinatorParts, Failed, FailureKind, ReadRequest, ReplicaCall } 
 import { type Plan, ReadTally } from "./quorum.js";
 import { QuorumRequest } from "./quorum-request.js";
 
-/** What a client is told of the owners. */
+/** What the client is told about the replicas of its read. */
 export interface Repaired {
   readonly ok: true;
   readonly replicas: readonly ReplicaCall[];
@@ -21,15 +21,16 @@ export interface Repaired {
   readonly repaired: readonly NodeId[];
 }
 
-/** A read that merges the owners' states, and repairs those that are behind: of one key, or of one page of a range. */
+/** A read of one key, or of one page of a range, that merges the replicas' states and repairs stale replicas. */
 export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, Outcome> extends QuorumRequest<
   Kind,
   Outcome
 > {
   protected readonly tally: ReadTally<State>;
   private readonly repairs: boolean;
-  /** States by their bytes. Equal answers are decoded once, and are then the same object. */
+  /** Equal responses are decoded only once, and then share one object. */
   private readonly decodedStates: Array<{ bytes: Uint8Array; state: State }> = [];
+  /** The state that each replica was last sent as a repair. */
   private readonly sent = new Map<NodeId, State>();
   private timerRuns = false;
 
@@ -84,9 +85,12 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
   protected repairBehind(): void {
     if (!this.repairs) return;
     for (const node of this.tally.behind()) this.repairOne(node);
+
+    // During rebalancing, the replicas of the other layout must hold the result too.
     if (this.plan.otherLayoutGroups.length > 0 && !this.calls.isFinished) {
       for (const node of this.tally.lacking()) this.repairOne(node);
     }
+
     if (!this.timerRuns) this.scheduleAgain();
   }
 
@@ -95,9 +99,11 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
     for (const node of [...this.sent.keys(), ...this.tally.behind()]) this.calls.setState(node, "behind");
   }
 
+  /** Repeats the repairs after a while, if they are all that the read still waits for. */
   private scheduleAgain(): void {
     const { calls, tally } = this;
     if (calls.isFinished || !tally.isAnswered() || tally.isEnough()) return;
+
     this.timerRuns = true;
     calls.after(this.parts.limits.mendSpareAfterMs, () => {
       this.timerRuns = false;
@@ -110,11 +116,12 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
     });
   }
 
-  /** Sends the merged state with the stamps that it has. */
+  /** Sends the merged state to one replica. The state keeps its stamps, so a repair never overwrites a newer write. */
   private repairOne(node: NodeId): void {
     const { merged } = this.tally;
     if (this.sent.get(node) === merged) return;
     this.sent.set(node, merged);
+
     const entries = this.entriesFor(node);
     this.parts.meter.count("murmur_read_repairs_total", undefined, entries.length);
     this.calls.send(node, { kind: "merge", cause: "read-repair", entries }, (reply) => {
@@ -123,6 +130,7 @@ export abstract class RepairingRead<Kind extends "read" | Range["kind"], State, 
       const isReady = isStored && results.every((result) => result.isReady);
       if (!isReady && reply !== undefined && !this.calls.isFinished) this.restarts.onUncounted(node);
       if (!isStored) return;
+
       this.tally.onStored(node, merged, isReady);
       this.decide();
     });

@@ -1,10 +1,12 @@
 /**
- * Reads one key. The path, top to bottom: plan, ask, tally, repair, answer or fail.
+ * Coordinates the read of one key: plan, send, tally, repair, and then succeed or fail.
  *
- * The plan (quorum.ts) says how many owners of each group are needed. So many are asked at once: this node first, because
- * that is free, then owners that are not late. If an answer takes longer than usual, or does not count, a spare owner is
- * asked too (quorum-request.ts). The client gets its answer when enough owners are known to hold the merged state durably.
- * Later answers are still merged, and their owners repaired, but the client does not wait for them.
+ * The plan (quorum.ts) says how many replicas are needed. That many are asked at once: the coordinator's own replica
+ * first, because it costs no message, and then replicas that are not slow. If a response takes longer than usual, or
+ * does not count, a spare replica is asked too (quorum-request.ts).
+ *
+ * The client gets its result when enough replicas are known to hold the merged state durably (read-repair.ts). Later
+ * responses are still merged, and their replicas repaired, but the client does not wait for them.
  */
 
 import { assert } from "../../util/assert.js";
@@ -82,11 +84,13 @@ export function isLevelOne(level: Level): boolean {
 
 export function outcomeOf(parts: CoordinatorParts, request: ReadRequest, found: FoundState): ReadOutcome {
   if (!found.ok) return found;
+
   const { state, replicas, repaired } = found;
   const lattice = parts.latticeOf(request.bucket);
   if (state === lattice.bottom && parts.lostData.covers(() => rowOf(parts, request))) {
     return { ok: false, failure: { ...failureBeforeSending("data-lost", request.level, DATA_LOST_DETAIL), replicas } };
   }
+
   const viewOf = (request.isInParts === true && lattice.viewInParts) || lattice.view;
   return { ok: true, view: viewOf(state, parts.hybridClock.nowMs()), replicas, repaired };
 }
@@ -95,9 +99,11 @@ export function outcomeOf(parts: CoordinatorParts, request: ReadRequest, found: 
 export function readState(parts: CoordinatorParts, request: ReadRequest, done: (found: StateOutcome) => void): void {
   const refusal = refusalToBegin(parts, request, parts.refusal());
   if (refusal !== undefined) return done({ ok: false, failure: refusal });
+
   const { row, owners, otherLayoutOwners } = locate(parts, request, request.lateNode);
   const plan = planFor(request.level, owners, hereOf(parts), request.readRepair ? otherLayoutOwners : undefined);
   if (!plan.ok) return done({ ok: false, failure: failureBeforeSending(plan.kind, request.level, plan.detail, plan) });
+
   new ReadPath(parts, request, row, plan, done).begin();
 }
 
@@ -108,6 +114,7 @@ export function repairByRead(parts: CoordinatorParts, row: Uint8Array, onDone: (
   readState(parts, { ...address, level: "ALL", deadlineMs, hedge: DEFAULT_HEDGE, readRepair: true }, onDone);
 }
 
+/** One read on its way. The base classes send, hedge and repair, and this class handles the state of a single row. */
 export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedState> {
   declare protected readonly lattice: AnyLattice;
   private readonly answerAges: AnswerAges;
@@ -124,6 +131,7 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
     super(reading, request, plan, { kind: "read", rows: [row] }, lattice, done);
     this.answerAges = new AnswerAges(parts.entryAges, lattice);
     if (request.known === undefined) return;
+
     this.answerAges.oldestUs = Math.min(this.answerAges.oldestUs, request.known.readAtUs);
     for (const { state, isReady } of request.known.states) {
       if (this.answerAges.admits(state, isReady)) this.tally.include(state);
@@ -135,6 +143,7 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
     const isReadable = answer !== undefined && answer.status !== "damaged";
     if (isReadable) this.tally.onAnswered(node, this.stateIn(answer), answer.isReady);
     else this.calls.setState(node, "failed");
+
     if (isReadable && !answer.isReady) this.parts.meter.count("murmur_uncounted_answers_total");
     if (!isReadable || !answer.isReady) this.onUncounted(node, reply);
     this.repairBehind();
@@ -166,7 +175,10 @@ export class ReadPath extends RepairingRead<"read", unknown, Repaired & MergedSt
     return [{ row: this.row, state: this.encoded(merged), createdAtUs: this.answerAges.oldestUs }];
   }
 
-  /** The owner's state. An old one counts as empty if the owner is not ready: all others may have collected its tombstone. */
+  /**
+   * The state in a response. An old state of a replica that is not ready counts as empty: the key may have been deleted
+   * since, and all other replicas may have collected the tombstone.
+   */
   private stateIn({ state: bytes, isReady }: RowAnswer): unknown {
     const state = this.decoded(bytes);
     return this.answerAges.admits(state, isReady) ? state : this.lattice.bottom;

@@ -1,17 +1,20 @@
 /**
- * Writes one key. The path, top to bottom: plan, stamp or update, send, tally, answer or fail.
+ * Coordinates the write of one key: plan, stamp or update, send, tally, and then succeed or fail.
  *
- * A register's new value does not depend on the present one, so it is stamped here. Any other change is made by one of the
- * owners (update.ts), which has then acknowledged it; its new state is sent to the other owners.
+ * The new value of a last-writer-wins register does not depend on the present one. For such a *blind* write the
+ * coordinator takes a timestamp (a *stamp*) from its hybrid logical clock. Any other change is applied by one replica
+ * (update.ts), which counts as the first acknowledgement, and its new state goes to the other replicas.
  *
- * All owners get the state at once, whatever the level. The level only says how many must hold it durably before the client
- * gets its answer. If an owner does not store it, a hint is kept for it (hinted-handoff.ts). Hints count for ANY only.
+ * All replicas get the state at once, whatever the consistency level. The level only says how many must hold the state
+ * durably before the client gets its response. A hint is kept for each replica that does not store the state
+ * (hinted-handoff.ts). Hints count toward the level ANY only.
  *
- * An owner that has a higher stamp answers `superseded`. Once a whole level has answered, such a write gets a new stamp above
- * the highest of them, and is sent once more. So later reads see every acknowledged write, even if an earlier writer's clock
- * was ahead. If it is superseded again, it is concurrent with the newer write, and counts as written.
+ * A replica that has a higher stamp responds with `superseded`. Once enough replicas have responded, the coordinator
+ * stamps such a write again, above the highest stamp, and sends it once more. So later reads see every acknowledged
+ * write, even if an earlier writer's clock was ahead. A write that is superseded again is concurrent with the newer
+ * write, and counts as written.
  *
- * After a timeout the outcome is unknown. "Not applied" is answered only if nothing was sent.
+ * After a timeout the outcome is unknown. The client is told "not applied" only if nothing was sent.
  */
 
 import { assert } from "../../util/assert.js";
@@ -47,6 +50,7 @@ import { UpdatePath } from "./update.js";
 /** Writes one key; `done` is called exactly once. */
 export function write(parts: CoordinatorParts, request: WriteRequest, done: (outcome: WriteOutcome) => void): void {
   if (isAgreed(parts, request.bucket)) return parts.agreement.write(parts, request, done);
+
   const refuse = (failure: Failure) => done({ ok: false, failure });
   const { level } = request;
   const refusal = refusalToBegin(parts, request, parts.stampRefusal());
@@ -56,15 +60,19 @@ export function write(parts: CoordinatorParts, request: WriteRequest, done: (out
     const detail = `a bucket of type ${lattice.name} has no operation "${request.op.kind}"`;
     return refuse(failureBeforeSending("type-mismatch", level, detail));
   }
+
   const op = remainingOp(request);
   if (op === undefined) return done({ ok: true, context: EMPTY_CONTEXT, replicas: [] });
+
   const place = locate(parts, request);
   const plan = planFor(level, place.owners, hereOf(parts), place.otherLayoutOwners);
   if (!plan.ok) return refuse(failureBeforeSending(plan.kind, level, plan.detail, plan));
+
   // A delete of the latest value uses its context for its stamp alone, and only registers are stamped here.
   const context = request.takesLatest === true && !lattice.blind ? EMPTY_CONTEXT : request.context;
   const isSame = op === request.op && context === request.context;
   const path = new WritePath(parts, isSame ? request : { ...request, op, context }, place, plan, done);
+
   // Only the stamp of a register tells whether a repeated write was made.
   const isBlind = lattice.blind || (request.attempt === undefined && lattice.isBlind?.(op) === true);
   // A change with an id needs the state that a quorum has: it contains the ids of all earlier changes.
@@ -116,7 +124,7 @@ class WritePath {
   private result: Result | undefined;
   private update: UpdatePath | undefined;
   private readonly losses: WriteLosses;
-  /** Why an owner's answer does not count. */
+  /** For each replica whose response does not count, the reason. */
   private readonly reasons = new Map<NodeId, string>();
 
   constructor(
@@ -150,6 +158,7 @@ class WritePath {
       const { op, context, id } = this.request;
       this.send(lattice.mutate(lattice.bottom, { op, context, id, stamp }), stamp, createdAtUs);
     };
+
     const stamp = ownStampOf(this.request);
     if (stamp === undefined) this.parts.hybridClock.tick(aboveUs, onStamp);
     else onStamp(stamp);
@@ -168,12 +177,14 @@ class WritePath {
     this.entry = entry;
     this.stateBytes = entry.state.length;
     this.awaited = owners.length;
+
     for (const { node } of owners) {
       const merge = { kind: "merge", cause: "write", entries: [entry] } as const;
       this.calls.ask(node, "first", merge, (reply) => {
         if (round === this.round) this.onReply(node, reply);
       });
     }
+
     this.hintedHandoff = new HintedHandoff(parts, this.calls, entry, this.hintHostFor(this.tally));
     this.hintedHandoff.keepForDown(owners);
     if (this.plan.takesHints) this.calls.after(parts.limits.hintAnyAfterMs, () => this.keepForSilent());
@@ -181,7 +192,7 @@ class WritePath {
 
   private onReply(node: NodeId, reply: MergeReply | Refused | undefined): void {
     this.awaited--;
-    // No reply: `onDeadline` reports this replica as late.
+    // Without a response, the write's own timeout reports this replica as late.
     if (reply === undefined) this.hintedHandoff?.keepHere(node);
     else this.onAnswer(node, reply);
     if (this.awaited === 0) this.releaseHint();
@@ -191,15 +202,19 @@ class WritePath {
     const result = reply.kind === "merge-reply" ? reply.results[0] : undefined;
     if (result !== undefined) this.losses.onResult(result);
     if (result?.status === "superseded") this.onSuperseded(result.stamp);
+
     const isStored = result?.status === "ok" || result?.status === "superseded";
-    if (!isStored && result?.status !== "refused") this.hintedHandoff?.keepHere(node);
+    const mayStoreLater = !isStored && result?.status !== "refused";
+    if (mayStoreLater) this.hintedHandoff?.keepHere(node);
     if (this.calls.isFinished) return;
+
     const reason = whyNotCounted(result, reply);
     if (reason === undefined) this.tally.onAcknowledged(node);
     else this.onUncounted(node, reason, isStored);
     this.decide();
   }
 
+  /** Runs after each response: the write restarts, succeeds, fails, or waits for more. */
   private decide(): void {
     if (this.calls.isFinished) return;
     if (this.restarts.isOutdated) this.restarts.now();
@@ -209,16 +224,18 @@ class WritePath {
   }
 
   /**
-   * A superseded write is stamped again only now. The answers of a whole level include every write that was acknowledged
-   * before this one began, so the new stamp is above all of them.
+   * Acknowledges the write, or stamps it again if it was superseded. Only now do the responses cover every write that
+   * was acknowledged before this one began, so that a new stamp is above all of them.
    */
   private onEnough(): void {
     // A write with its own stamp is meant to lose to later ones. An update has a stamp above all that a quorum had.
     const { request, repeated, supersededByUs } = this;
     const isFinal = this.isStampedAgain || ownStampOf(request) !== undefined || this.update !== undefined;
     if (supersededByUs === 0 || isFinal) return this.answer();
+
     const verdict = repeated?.mayBeSecond === true ? repeated.onSuperseded(supersededByUs) : undefined;
     if (verdict !== undefined && verdict.kind !== "write") return this.obey(verdict);
+
     this.isStampedAgain = true;
     this.nextRound();
     if (verdict !== undefined) this.obey(verdict);
@@ -236,6 +253,7 @@ class WritePath {
   private finish(isAcknowledged: boolean): void {
     this.calls.finish();
     this.losses.finish(isAcknowledged);
+
     if (this.awaited === 0 || this.hintedHandoff === undefined) return;
     if (this.parts.pendingHintBytes.enter(this.stateBytes)) this.pendingBytes = this.stateBytes;
     else this.hintedHandoff = undefined;
@@ -243,6 +261,7 @@ class WritePath {
 
   private fail(kind: FailureKind, detail?: string): void {
     this.finish(false);
+
     const { required, alive } = this.plan;
     const { received } = this.tally;
     const reasons = [...this.reasons].map(([node, reason]) => `${node} ${reason}`).join(", ");
@@ -251,6 +270,7 @@ class WritePath {
     const moveText =
       this.plan.otherLayoutGroups.length > 0 ? "; this key is being moved, and needs its old and its new replicas" : "";
     const countText = `${received} of ${required} replicas acknowledged${kind === "timeout" ? timeoutText : ""}${moveText}`;
+
     this.done({
       ok: false,
       failure: {
@@ -270,7 +290,7 @@ class WritePath {
     return [...this.reasons.values()].includes("disk-full");
   }
 
-  /** All owners that get the write: while the key moves, those of both layouts. */
+  /** All replicas that get the write. During rebalancing these are the replicas of both layouts. */
   private get holders(): readonly Owner[] {
     const { owners, otherLayoutOwners } = this.place;
     if (otherLayoutOwners === undefined) return owners;
@@ -311,14 +331,15 @@ class WritePath {
   }
 
   /**
-   * Plans the write anew after a change of the topology. The same state goes to the present owners, since merging it
-   * twice does no harm. An update that nobody made is asked for anew.
+   * Plans the write again after a change of the topology. The same state goes to the present replicas, since merging a
+   * state twice does no harm. An update that no replica has applied is requested again.
    */
   private planAgain(): void {
     const { parts, entry } = this;
     this.place = locateRow(parts, this.place.row);
     const plan = planFor(this.request.level, this.place.owners, hereOf(parts), this.place.otherLayoutOwners);
     if (!plan.ok) return this.fail(entry === undefined ? plan.kind : "failed", plan.detail);
+
     this.plan = plan;
     this.nextRound();
     if (entry === undefined) this.updateAtOwner();
@@ -356,7 +377,7 @@ class WritePath {
     this.answer();
   }
 
-  /** Writes a change that depends on the present state: one owner makes it. */
+  /** Writes a change that depends on the present state, by asking one replica to apply it. */
   updateAtOwner(): void {
     const { restarts, place } = this;
     let isOutOfStep = false;
@@ -381,6 +402,7 @@ class WritePath {
     this.result = updated.status === "answered" ? { answers: updated.answers } : this.viewOf(state);
     if (isReady) this.tally.onAcknowledged(owner);
     else this.onUncounted(owner, NOT_READY, true);
+
     const others = this.holders.filter(({ node }) => node !== owner);
     const stamp = lastStampOf(seen);
     if (stamp !== undefined) this.losses.begin(stamp);
@@ -405,6 +427,7 @@ class WritePath {
     const stamp = ownStampOf(request);
     assert(stamp !== undefined, "only a change with its own stamp is made here");
     const change = { ...request, stamp };
+
     const areAllUp = this.place.owners.every(({ alive }) => alive);
     const refusal = lattice.refusal(state, change, areAllUp ? withSpareIds(parts.limits) : parts.limits);
     if (refusal !== undefined) this.fail(refusal.kind, refusal.detail);

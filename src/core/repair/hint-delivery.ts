@@ -1,6 +1,4 @@
-/**
- * Hint delivery: sends the kept hints to their owners when these are up again (hinted handoff, Dynamo 4.6).
- */
+/** Hint delivery sends the kept hints to their target replicas when those are up again (Dynamo 4.6). */
 
 import { jitter, type Random } from "../../util/seeded-random.js";
 import type { Limits } from "../config/limits.js";
@@ -38,8 +36,8 @@ interface HintDeliveryParts {
 /** The hints kept for one owner. */
 export interface HintStatus extends Omit<HintCounts, "hasExpired"> {
   /**
-   * `waiting`: the owner is down. `delivering`: it is up. `expired`: it is down for so long that no more hints are
-   * kept.
+   * `waiting`: the target is down. `delivering`: the target is up. `expired`: the target has been down for so long that
+   * no more hints are kept.
    */
   readonly state: "waiting" | "delivering" | "expired";
 }
@@ -59,8 +57,7 @@ export class HintDelivery {
   /** Owners whose next message is due, or on its way. */
   private readonly underWay = new Map<NodeId, Cancel>();
   /**
-   * How many of its oldest hints an owner did not take in this round. They are skipped, so that the others need not
-   * wait.
+   * How many of the oldest hints each target did not take in this round. They are skipped, so as not to block others.
    */
   private readonly skipped = new Map<NodeId, number>();
   private cancelSweep: Cancel | undefined;
@@ -70,14 +67,14 @@ export class HintDelivery {
 
   constructor(private readonly parts: HintDeliveryParts) {}
 
-  /** An owner is up again. The delay is random, so that not all nodes with hints for it begin at the same moment. */
+  /** Begins delivery to a target that is up again, after a random delay, so that not all keepers begin at once. */
   onUp(target: NodeId): void {
     this.parts.hints.onUp(target);
     this.skipped.delete(target);
     this.schedule(target, this.parts.limits.hintRetryMs / 4);
   }
 
-  /** A hint was kept for an owner. The owner may be up all the same: it was slow, or a message was lost. */
+  /** Schedules the delivery of a new hint. The target may well be up: it was slow, or a message was lost. */
   onKept(target: NodeId): void {
     this.cancelSweep ??= this.sweepIn(this.parts.limits.hintAgeMsMax / SWEEPS);
     if (this.parts.isAlive(target)) this.schedule(target, this.parts.limits.hintRetryMs);
@@ -126,10 +123,11 @@ export class HintDelivery {
       this.underWay.delete(target);
       this.skipped.delete(target);
       // Hints are left when the first ones are not on disk yet, or could not be read.
-      if (isAlive(target) && hints.counts().some(({ node, hints }) => node === target && hints > 0))
-        this.schedule(target, limits.hintRetryMs);
+      const hasHintsLeft = () => hints.counts().some(({ node, hints }) => node === target && hints > 0);
+      if (isAlive(target) && hasHintsLeft()) this.schedule(target, limits.hintRetryMs);
       return;
     }
+
     this.spend(sent.reduce((sum, { record }) => sum + record.length, 0));
     this.underWay.set(target, () => {});
     const entries = sent.map(({ entry }) => entry);
@@ -152,14 +150,17 @@ export class HintDelivery {
         this.shelve(target, hint);
         continue;
       }
+
       // The hint is too old, or in the future, by both nodes' clocks.
       const isRefused = status === "stale" && this.isStale(hint);
       if (!isRefused && status !== "ok" && status !== "superseded") continue;
+
       done++;
       if (isRefused) this.parts.meter.count("murmur_hints_dropped_total", { reason: status });
       else this.parts.meter.count("murmur_hints_delivered_total");
       this.parts.hints.onDelivered(target, hint);
     }
+
     const { hintRetryMs } = this.parts.limits;
     if (this.isStopped) return;
     this.skipped.set(target, (this.skipped.get(target) ?? 0) + results.length - done);
@@ -221,10 +222,7 @@ interface Waiter {
   readonly done: (outcome: FlushOutcome) => void;
 }
 
-/**
- * Flushes: each waits until all hints that were kept when it began are delivered or given up. Later hints do not delay
- * it.
- */
+/** A flush waits until the hints that existed at its start are delivered or given up. Later hints do not delay it. */
 export class Flushes {
   private readonly waiters = new Set<Waiter>();
   /** Flushes that were requested before the hints on disk were loaded; undefined once they are loaded. */
@@ -232,7 +230,7 @@ export class Flushes {
 
   constructor(private readonly parts: FlushParts) {}
 
-  /** The hints of earlier processes were found, so the flushes that came before can begin. */
+  /** Begins the flushes that were requested while the stored hints were being loaded. */
   onHintsLoaded(): void {
     const { early = [] } = this;
     this.early = undefined;

@@ -1,9 +1,9 @@
 /**
- * Hinted handoff: states that are kept for an owner which could not store them (Dynamo 4.6).
+ * The hint store keeps states for replicas that could not store them (hinted handoff, Dynamo 4.6).
  *
- * A hint is no row: it is never read, no level but ANY counts it, and it is sent to its owner only. There is one hint
- * per owner and row, the merge of all writes that the owner missed. Their age, bytes and count are limited, for each
- * owner and in all. At a limit no more are kept, and the owner gets the rest by sync, which begins as soon as it is back.
+ * Reads never see a hint, only the level ANY counts it, and it is sent only to its *target* replica. There is one hint
+ * for each target and row: the merge of all writes that the target has missed. The age, bytes and number of hints are
+ * limited, for each target and in all. Beyond a limit, the target gets the writes by anti-entropy when it is back.
  *
  * A hint counts as kept when it is durable. A disk failure costs hints, never writes. After a crash the stored hints
  * are found again (hint-index.ts).
@@ -52,7 +52,7 @@ type Refusal = "age" | "bytes" | "count" | "busy" | "disk" | "malformed";
 
 /** How many hints may expire in one turn. */
 const EXPIRED_PER_TURN = 1024;
-/** The hints for all owners together may take as much as those for so many. */
+/** All hints together may take this many times the limit for one target. */
 const FULL_OWNERS_MAX = 4;
 
 /** What the hint store tells hint delivery and flushes. */
@@ -71,7 +71,7 @@ export class HintStore {
   private readonly indexes = new Map<NodeId, HintIndex>();
   private writes = 0;
   private pendingBytes = 0;
-  /** Hints that were removed during the search, which may have found them before; undefined once it has ended. */
+  /** The hints that were removed while `load` runs, and which it must not bring back. Undefined after loading. */
   private removedWhileLoading: Set<string> | undefined = new Set();
 
   constructor(
@@ -79,7 +79,7 @@ export class HintStore {
     private readonly listener: HintListener,
   ) {}
 
-  /** Finds the hints of earlier processes. */
+  /** Finds the hints that were stored before this node started. */
   load(): void {
     findHints(this.parts, (found) => {
       for (const [target, hints] of found) {
@@ -138,7 +138,7 @@ export class HintStore {
     return sent;
   }
 
-  /** Whether the hints of earlier processes were found. */
+  /** Whether the hints from before this node's start have been found. */
   get isLoaded(): boolean {
     return this.removedWhileLoading === undefined;
   }
@@ -152,13 +152,12 @@ export class HintStore {
     }
   }
 
-  /**
-   * The owner has stored a hint, or will never accept it. The hint is removed, unless another write was added since.
-   */
+  /** Removes a hint that its target has stored or will never accept, unless another write was merged into it since. */
   onDelivered(target: NodeId, { hint, record, isNewest }: SentHint): void {
     const index = this.indexOf(target);
     const present = index.get(hint.mapKey);
     if (present === undefined) return;
+
     const latest = this.latest(hintKey(target, rowOfHint(hint)));
     // An indexed hint is always stored, so undefined means that it cannot be read any more.
     if (latest === undefined || equalBytes(latest, record)) this.remove(target, present);
@@ -168,16 +167,18 @@ export class HintStore {
     }
   }
 
-  /** Removes hints that are too old or above a limit; sync does the rest. Returns false if there are more to remove. */
+  /** Removes hints that are too old or above a limit. Returns false if there are more to remove. */
   expire(target: NodeId): boolean {
     const { limits, isAlive, world, entryAges } = this.parts;
     const index = this.indexOf(target);
     for (let left = EXPIRED_PER_TURN; left > 0; left--) {
       const { oldest } = index;
       if (oldest === undefined) return true;
+
       // While this node's clock is off, ages may be wrong, and a removed hint cannot be restored.
       const isOld = !entryAges.isClockOff && this.ageMs(oldest) > limits.hintAgeMsMax;
       if (!isOld && !index.isOver(limits)) return true;
+
       if (isOld) index.hasExpired = !isAlive(target);
       this.remove(target, oldest);
       if (isOld) world.meter.count("murmur_hints_expired_total");
@@ -186,7 +187,7 @@ export class HintStore {
     return false;
   }
 
-  /** The owner is back, so that hints are kept for it again. */
+  /** Notes that a target is back, so that hints are kept for it again. */
   onUp(target: NodeId): void {
     this.indexOf(target).hasExpired = false;
   }
@@ -199,6 +200,7 @@ export class HintStore {
     const bucket = bucketOfRow(row);
     if (this.parts.isForgotten?.(row)) return onDone();
     if (bucketRefusal(bucket) !== undefined) return onDone("busy");
+
     const lattice = latticeOf(bucket);
     try {
       hybridClock.observe(lattice.lastStamp(lattice.decode(state)));
@@ -212,6 +214,7 @@ export class HintStore {
   private join(target: NodeId, row: Uint8Array, added: KeptHint, onDone: (refusal?: Refusal) => void): void {
     const present = this.stored(hintKey(target, row));
     if (present === undefined) return this.commit(target, row, added, onDone);
+
     const lattice = this.parts.latticeOf(bucketOfRow(row));
     const before = lattice.decode(present.state);
     const incoming = lattice.decode(added.state);
@@ -221,7 +224,8 @@ export class HintStore {
       this.parts.world.storage.commit([], (error) => onDone(error === undefined ? undefined : "disk"));
       return;
     }
-    // The new state has replaced the older one completely, and so has its age.
+
+    // A state that replaces the older one completely also brings its own age.
     if (merged === incoming) return this.commit(target, row, added, onDone);
     const createdAtUs = Math.min(present.createdAtUs, added.createdAtUs);
     this.commit(target, row, { createdAtUs, state: lattice.encode(merged) }, onDone);
@@ -233,12 +237,15 @@ export class HintStore {
     const record = encodeHint(key, hint);
     const index = this.indexOf(target);
     const before = index.get(mapKey);
+
     const refusal = this.hintRefusal(target, before, record.length);
     if (refusal !== undefined) return onDone(refusal);
     if (!this.parts.world.storage.claimRoom(record.length - (before?.bytes ?? -key.length))) return onDone("disk");
+
     const last = ++this.writes;
     index.set({ mapKey, createdAtUs: hint.createdAtUs, bytes: record.length, first: before?.first ?? last, last });
     this.gauge(target);
+
     this.pendingBytes += record.length;
     const required = isMarkState(hint.state) ? this.parts.requiredAbilities.writesFor("clear") : [];
     this.parts.world.storage.commit([...required, { key, value: record }], (error) => {
@@ -306,8 +313,9 @@ export class HintStore {
     const key = hintKey(target, row);
     try {
       const record = this.parts.world.storage.durable(key);
-      // Its first commit is still pending.
+      // The hint's first commit is still pending.
       if (record === undefined) return undefined;
+
       const latest = this.latest(key);
       const isNewest = latest !== undefined && equalBytes(latest, record);
       return { hint, entry: { row, ...hintOfRecord(key, record) }, record, isNewest };

@@ -1,9 +1,13 @@
 /**
- * The ring: the owners of every partition, as one node sees them in the latest topology that it knows.
+ * The ring says which nodes are the replicas of a key, by the latest topology that this node knows.
  *
- * Buckets with the same replication share a placement: its owners and its hash trees. A placement keeps its number for
- * ever. New ones are numbered in the order of their canonical text, so the order of the buckets in cluster.yaml does
- * not matter (layout.ts).
+ * A key is hashed to a *token*. The range of tokens is cut into a fixed number of equal *partitions* (Dynamo 6.2,
+ * strategy 3). A *layout* is the table that gives each partition its replicas (layout.ts). The *topology* is the
+ * present layout, and during rebalancing the next one too (topology.ts).
+ *
+ * Buckets with the same replication setting share a *placement*: one such table, and its Merkle trees. A placement
+ * keeps its number for ever. New placements are numbered in the order of their canonical text, so the order of the
+ * buckets in cluster.yaml does not matter.
  */
 
 import { assert } from "../../util/assert.js";
@@ -95,18 +99,19 @@ export class Ring {
     return this.layout.placements.length;
   }
 
-  /** Goes on to a later topology, which may skip steps or keep the step. A topology of an earlier step is ignored. */
+  /** Adopts a topology, whose version may be the present one or any later one. An earlier version is ignored. */
   follow(topology: Topology): void {
     const previous = this.present;
     if (topology.step < previous.step || topology === previous) return;
+
     this.present = topology;
     this.index = indexOf(topology);
     for (const listener of this.listeners) listener(previous);
   }
 
   /**
-   * Registers a listener for changes of the topology. Listeners are called in the order of their registration, when the
-   * ring already answers by the new topology.
+   * Registers a listener for changes of the topology. Listeners run in the order of their registration, after the ring
+   * has adopted the new topology.
    */
   onTopology(listener: (previous: Topology) => void): void {
     this.listeners.push(listener);
@@ -125,12 +130,13 @@ export class Ring {
   }
 
   /**
-   * The placement of a bucket to which the cluster log has given none. Its rows lie where its replication was when the
-   * cluster began.
+   * The placement of a bucket for which the cluster log names none. The rows of such a bucket lie in the placement that
+   * had its replication setting when the cluster was created.
    */
   private placementWith(replication: Replication): number {
     const known = this.index.placementBySetting.get(replication);
     if (known !== undefined) return known;
+
     const text = replicationText(replication);
     const placement = [this.first, this.layout]
       .map(({ placements }) => placements.findIndex((each) => replicationText(each.replication) === text))
@@ -141,19 +147,19 @@ export class Ring {
   }
 
   /**
-   * All nodes that keep a partition's rows. During a change these are the owners in both layouts, beginning with those
-   * that reads ask.
+   * All replicas of a partition. During rebalancing these are the replicas in both layouts, beginning with those that
+   * reads ask.
    */
   ownersOf(placement: number, partition: number): readonly NodeId[] {
     return this.index.owners[placement]?.[partition] ?? [];
   }
 
-  /** The owners whose answers a read or a prepare needs. */
+  /** The replicas that a read, or the prepare phase of Paxos, asks. */
   readOwnersOf(placement: number, partition: number): readonly NodeId[] {
     return ownersIn(this.layout, placement, partition);
   }
 
-  /** The sets of owners in each of which a write must meet its level. The first set has the owners that reads ask. */
+  /** The sets of replicas in each of which a write must reach its level. Reads ask the first set. */
   writeOwnerSetsOf(placement: number, partition: number): readonly (readonly NodeId[])[] {
     const forReads = this.readOwnersOf(placement, partition);
     const { other } = this.index;
@@ -163,7 +169,7 @@ export class Ring {
       : [forReads];
   }
 
-  /** Whether the present change gives a partition other owners. Another order of the same owners is no move. */
+  /** Whether the running rebalancing gives a partition other replicas. A new order of the same replicas is no move. */
   isMoving(placement: number, partition: number): boolean {
     const { forReads, other } = this.index;
     if (other === undefined) return false;
@@ -179,21 +185,22 @@ export class Ring {
   *hintCandidates(placement: number, partition: number): Iterable<NodeId> {
     const { members } = this.present.new ?? this.present.old;
     const owners = this.ownersOf(placement, partition);
-    for (let step = 0; step < members.length; step++) {
-      const { id } = members[(partition + step) % members.length] as LayoutMember;
+    for (let offset = 0; offset < members.length; offset++) {
+      const { id } = members[(partition + offset) % members.length] as LayoutMember;
       if (!owners.includes(id)) yield id;
     }
   }
 
-  /** The partitions in whose `ownersOf` a node is, in ascending order. */
+  /** The partitions of which a node is a replica, in ascending order. */
   ownedBy(node: NodeId, placement: number): readonly number[] {
     return this.index.owned.get(node)?.[placement] ?? [];
   }
 
-  /** The partitions that this node and a peer both own. */
+  /** The partitions of which both this node and a peer are replicas. */
   sharedWith(peer: NodeId): PartitionSet {
     const known = this.index.shared.get(peer);
     if (known !== undefined) return known;
+
     const byPlacement = this.layout.placements.map((_, placement) => {
       const theirs = new Set(this.ownedBy(peer, placement));
       return new Set(this.ownedBy(this.self, placement).filter((partition) => theirs.has(partition)));
@@ -206,13 +213,13 @@ export class Ring {
     return shared;
   }
 
-  /** The datacenter of a node. For a node that is in no layout, the cluster file tells it. */
+  /** The datacenter of a node. A node that is in no layout is looked up in the cluster file. */
   datacenterOf(node: NodeId): string {
     return this.index.datacenters.get(node) ?? this.config.nodes.find(({ id }) => id === node)?.datacenter ?? "";
   }
 }
 
-/** What is computed once for each topology. */
+/** Lookup tables that are computed once for each topology. */
 interface Index {
   /** The layout whose owners reads ask. */
   readonly forReads: Layout;
@@ -232,18 +239,21 @@ function indexOf(topology: Topology): Index {
   const [forReads, other] = readsAskNew ? [topology.new as Layout, topology.old] : [topology.old, topology.new];
   const byId = new Map([...(other?.members ?? []), ...forReads.members].map((member) => [member.id, member]));
   const members = [...byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+
   const owners =
     other === undefined
       ? forReads.owners
       : forReads.owners.map((partitions, placement) =>
           partitions.map((nodes, partition) => [...new Set([...nodes, ...ownersIn(other, placement, partition)])]),
         );
+
   const owned = new Map(members.map(({ id }) => [id, owners.map((): number[] => [])]));
   for (const [placement, partitions] of owners.entries()) {
     for (const [partition, nodes] of partitions.entries()) {
       for (const node of nodes) owned.get(node)?.[placement]?.push(partition);
     }
   }
+
   const datacenters = new Map(members.map(({ id, datacenter }) => [id, datacenter]));
   return { forReads, other, members, datacenters, owners, owned, shared: new Map(), placementBySetting: new Map() };
 }

@@ -1,6 +1,6 @@
 /**
- * The topology: who owns what, and how far a change of that has come. The cluster's log decides it (cluster-log/), so
- * all nodes go through the same steps, sooner or later.
+ * The topology says which nodes are the replicas of each partition, and how far a rebalancing has come. The cluster log
+ * decides it (cluster-log/), so all nodes go through the same topology versions, sooner or later.
  */
 import type { Features } from "../config/bucket-features.js";
 import type { NodeId } from "../ports.js";
@@ -8,8 +8,8 @@ import type { Drops } from "./generations.js";
 import type { Layout } from "./layout.js";
 
 /**
- * The phases of a change, in their order. `reads` is the layout whose owners must answer a read or a prepare. `writes`
- * has the layouts whose owners must hold what is written, accepted or answered; the level is met in each of them.
+ * The phases of a rebalancing, in their order. `reads` is the layout whose replicas a read or a prepare asks. `writes`
+ * has the layouts in each of which a state that is written, accepted or returned must reach the consistency level.
  */
 export const PHASES = {
   stable: { reads: "old", writes: ["old"] },
@@ -25,14 +25,14 @@ export type Phase = keyof typeof PHASES;
 /** What requests and replicas need to know of a change. */
 export interface Topology {
   /**
-   * The number of the step. It begins at 1 and rises with every phase. A frame carries the step in which its operation
-   * began.
+   * The topology version, which is `step` in stored data, messages and reports. It begins at 1 and rises with every
+   * phase. A message between nodes carries the version with which its operation began.
    */
   readonly step: number;
   readonly phase: Phase;
-  /** The present owners. A layout's `version` is the step at which it was planned, so no version comes twice. */
+  /** The present layout. Its `version` is the topology version at which it was planned, so none comes twice. */
   readonly old: Layout;
-  /** The coming owners, with the same placements. It is undefined while the phase is `stable`. */
+  /** The next layout, with the same placements. It is undefined while the phase is `stable`. */
   readonly new: Layout | undefined;
   /** A time that new ballots must exceed, so that no ballot which only former owners know can win. It never falls. */
   readonly aboveUs: number;
@@ -75,7 +75,7 @@ export interface LayoutHistory {
   isUnchangedSince(moment: LayoutMoment): boolean;
 }
 
-/** The step of a cluster whose layout has never changed. */
+/** The topology version of a cluster whose layout has never changed. */
 export const FIRST_STEP = 1;
 
 /** The layout whose owners reads ask. */
@@ -88,7 +88,7 @@ export function canBeCancelled({ phase }: Topology): boolean {
   return phase !== "stable" && PHASES[phase].reads === "old";
 }
 
-/** Whether two topologies have the same owners in the same phase. Buckets, feeds and indexes raise only the step. */
+/** Whether two topologies have the same layouts and phase. Buckets, feeds and indexes raise only the version. */
 export function isSameStage(a: Topology, b: Topology): boolean {
   return a.phase === b.phase && a.old.version === b.old.version && a.new?.version === b.new?.version;
 }
@@ -98,9 +98,9 @@ export function firstTopology(layout: Layout): Topology {
   return { step: layout.version, phase: "stable", old: layout, new: undefined, aboveUs: 0, stores: {}, leaving: [] };
 }
 
-/** What a node tells the leader, which proposes the next phase from it. */
+/** What a node reports to the leader of the cluster log, which decides from these reports when a phase is over. */
 export interface Progress {
-  /** The step that this node's replica obeys. */
+  /** The topology version that this node's replica obeys. */
   readonly step: number;
   /** How many partitions this node owns in the old layout but is not ready in. */
   readonly unreadyOld: number;

@@ -247,7 +247,7 @@ export class BatchParser {
     private readonly headerOptions: HeaderOptions,
   ) {
     checkNames("", fields, BATCH_FIELDS);
-    this.deadlineMs = this.timeoutMs();
+    this.deadlineMs = this.parseTimeout();
     this.attempt = this.attemptOfAll();
   }
 
@@ -465,7 +465,7 @@ export class BatchParser {
       throw refuseWith(new Problem(problem.code, `${place}${problem.detail}`).about({ parameter: place + name }));
   }
 
-  private timeoutMs(): number {
+  private parseTimeout(): number {
     const { requestDeadlineMs, requestDeadlineMsMax } = this.edge.limits;
     const { timeoutMs = requestDeadlineMs } = this.fields;
     const isPossible = typeof timeoutMs === "number" && timeoutMs >= 1 && timeoutMs <= requestDeadlineMsMax;

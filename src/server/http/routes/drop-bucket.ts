@@ -11,7 +11,7 @@ import { awaitsFence } from "../../../core/ring/generations.js";
 import { mayExist } from "../../layout/bucket-keys.js";
 import { generationOf } from "../../layout/cluster-view.js";
 import { type Decider, decide, localViewOf } from "../../layout/deciding.js";
-import { DROP_PARAMETERS, type DropQuery, isMeant, NONE } from "./generations.js";
+import { DROP_PARAMETERS, type DropQuery, checkGeneration, NONE } from "./generations.js";
 import { type Route, type RouteCall, route } from "./route.js";
 
 /** The drop holds in any case, so the answer waits no longer for slow nodes. */
@@ -42,7 +42,7 @@ async function dropBucket(call: RouteCall<DropQuery>, bucket: string): Promise<D
   const view = await decide({ ...call, bucket }, (before) => {
     dropped = false;
     if (mayExist(before, bucket)) {
-      const meant = isMeant(call, before, `the bucket ${bucket}`, generationIn);
+      const meant = checkGeneration(call, before, `the bucket ${bucket}`, generationIn);
       if (meant instanceof Problem) return meant;
       dropped = meant;
       return meant ? node.dropCommand(bucket) : undefined;

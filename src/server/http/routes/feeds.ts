@@ -7,7 +7,7 @@ import { badRequest, Problem } from "../../../api/problem.js";
 import { SWITCHED_FEED, type SwitchedFeed } from "../../../api/reports/layout-reports.js";
 import type { ClusterState } from "../../../core/cluster-log/state.js";
 import { alterBucket, featuresIn } from "../../layout/altering.js";
-import { DROP_PARAMETERS, type DropQuery, isMeant, NONE } from "./generations.js";
+import { DROP_PARAMETERS, type DropQuery, checkGeneration, NONE } from "./generations.js";
 import { type Route, type RouteCall, route } from "./route.js";
 
 const SWITCH = {
@@ -57,7 +57,7 @@ async function stopFeed(call: RouteCall<DropQuery>, bucket: string): Promise<Swi
   let changed = false;
   const view = await alterBucket(call, (before) => {
     const isOn = generationIn(before.state) !== NONE;
-    const meant = !isOn || isMeant(call, before, `the feed of ${bucket}`, generationIn);
+    const meant = !isOn || checkGeneration(call, before, `the feed of ${bucket}`, generationIn);
     if (meant instanceof Problem) return meant;
     changed = isOn && meant;
     return meant ? [{ kind: "feed-off", bucket }] : [];

@@ -69,7 +69,7 @@ export const NONE = 0;
  * Whether the present generation of `what` is the one that a drop means. A caller that has named none gets a refusal in
  * place of false: it may only have asked a node that was behind.
  */
-export function isMeant(
+export function checkGeneration(
   { query, stateWhenRead }: RouteCall<DropQuery>,
   { state }: ClusterView,
   what: string,

@@ -11,7 +11,7 @@ import { alterBucket, featuresIn } from "../../layout/altering.js";
 import { settingsOf } from "../../layout/cluster-view.js";
 import { conflict } from "../../layout/deciding.js";
 import { noSuchIndex } from "./find.js";
-import { DROP_PARAMETERS, type DropQuery, isMeant, NONE } from "./generations.js";
+import { DROP_PARAMETERS, type DropQuery, checkGeneration, NONE } from "./generations.js";
 import { bucketParameter, type Parameter, type Route, type RouteCall, route } from "./route.js";
 
 const FIELDS: Parameter<string[]> = {
@@ -91,7 +91,7 @@ async function dropIndex(call: RouteCall<DropQuery>): Promise<ChangedIndex | Pro
     featuresIn({ state }, bucket).indexes.find((index) => index.name === name)?.number ?? NONE;
   const view = await alterBucket(call, (before) => {
     const what = `the index ${name} of ${bucket}`;
-    const meant = generationIn(before.state) === NONE || isMeant(call, before, what, generationIn);
+    const meant = generationIn(before.state) === NONE || checkGeneration(call, before, what, generationIn);
     if (meant !== true) return meant || new Problem("no-such-index", `${what} is of another generation, and stays`);
     const { indexes } = featuresIn(before, bucket);
     fields ??= indexes.find((index) => index.name === name)?.fields;
